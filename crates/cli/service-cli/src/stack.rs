@@ -1,5 +1,6 @@
 //! `stack`: stacks, which are deployed from compose files.
 
+mod adoption;
 mod cancel;
 mod config;
 mod deploy;

@@ -1,5 +1,7 @@
 //! The adoption of a node's data by project volumes; an extension to Docker's API.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The origin of the files that come from the checkout whose data a volume has adopted.
@@ -9,8 +11,8 @@ pub const ADOPTED_ORIGIN: &str = "adopted";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct LocalData {
-    /// The creation of the oldest of them; absent without data.
-    pub since: Option<i64>,
+    /// The first files outside of databases, by their relative paths, each with the time of its creation.
+    pub files: BTreeMap<String, i64>,
     /// The last change of a database; absent without one.
     pub database_changed_at: Option<i64>,
     /// As in [`crate::PathStatus`].

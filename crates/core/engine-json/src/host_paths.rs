@@ -59,9 +59,12 @@ pub struct PathStatus {
     /// Set for a file that is not empty, and for a directory with anything but directories in it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_content: bool,
-    /// The digest of the content, unless that is large or unreadable.
+    /// The digest of a file, or of the names of the files in a directory, unless that is large or unreadable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
+    /// The same only for the same file or directory of the same computer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
 }
 
 /// The type of a file.

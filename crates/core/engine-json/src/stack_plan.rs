@@ -38,6 +38,8 @@ pub struct StackPlan {
     pub notes: Vec<String>,
     /// The archives of the client that the deployment needs, with their paths in the project.
     pub archives: BTreeMap<String, String>,
+    /// If there are any, the client has them made first, and then asks for the plan again.
+    pub adoptions: Vec<crate::PlannedAdoption>,
     /// The latest release that has succeeded and names its commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running: Option<Release>,
@@ -72,6 +74,10 @@ pub struct ClientQueries {
     pub database_paths: Vec<PathBuf>,
     /// The archives that the services have of these `sources`; null for a volume whose archive is unknown.
     pub running_archives: BTreeMap<PathBuf, Option<String>>,
+    /// The paths whose data is to be found.
+    pub data: BTreeSet<PathBuf>,
+    /// The sources that volumes have adopted, with the times. Their archives lack the untracked files from before.
+    pub adopted: BTreeMap<PathBuf, i64>,
     /// The archives whose entries are needed.
     pub files: BTreeSet<String>,
 }

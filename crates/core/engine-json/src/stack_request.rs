@@ -162,6 +162,10 @@ pub struct ProjectFacts {
     pub host_paths: Vec<ProjectMount>,
     /// By the sources of `mounts`.
     pub paths: BTreeMap<PathBuf, LocalPath>,
+    /// Set if the data in a node's own checkout replaces existing volumes.
+    pub replaces_volumes: bool,
+    /// The answers to [`crate::ClientQueries::data`].
+    pub data: BTreeMap<PathBuf, crate::LocalData>,
     /// The answers to [`crate::ClientQueries::sources`].
     pub sources: Vec<PackedSource>,
     /// The pointers of Git LFS in those `sources`.
@@ -201,6 +205,8 @@ pub struct LocalPath {
     pub is_sqlite: bool,
     /// Set for a directory with the files of a database.
     pub is_database: bool,
+    /// As in [`crate::PathStatus`].
+    pub identity: Option<String>,
 }
 
 /// A path that the client is to pack.

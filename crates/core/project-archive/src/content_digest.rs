@@ -28,28 +28,29 @@ fn read_file(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
     (bytes.len() as u64 == metadata.len()).then_some(bytes)
 }
 
-/// Returns the names and digests of the files in a small directory of one file system.
+/// Returns the names of the files in a small directory of one file system. Checkouts of one project have the same.
 fn list_files(root: &Path) -> Option<String> {
-    let device = root.metadata().ok()?.dev();
-    let (mut bytes_left, mut entries_left) = (DIGEST_BYTES_MAX, DIGEST_ENTRIES_MAX);
+    let (device, mut entries_left) = (root.metadata().ok()?.dev(), DIGEST_ENTRIES_MAX);
     let (mut directories, mut lines) = (vec![root.to_owned()], Vec::new());
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory).ok()? {
             entries_left = entries_left.checked_sub(1)?;
             let path = entry.ok()?.path();
             let metadata = path.symlink_metadata().ok()?;
-            if metadata.is_dir() {
+            if !metadata.is_dir() {
+                lines.push(format!("{}\0", path.strip_prefix(root).ok()?.display()));
+            } else if !path.ends_with(".git") {
                 directories.push((metadata.dev() == device).then_some(path)?);
-                continue;
             }
-            let bytes = match fs::read_link(&path) {
-                Ok(link) => link.into_os_string().into_encoded_bytes(),
-                Err(_) => read_file(&path, bytes_left)?,
-            };
-            bytes_left = bytes_left.checked_sub(bytes.len() as u64)?;
-            lines.push(format!("{} {}\0", Digest::of(&bytes), path.strip_prefix(root).ok()?.display()));
         }
     }
     lines.sort();
     Some(lines.concat())
+}
+
+/// Returns a value that only this file or directory of this computer has, until it boots again. Nodes run Linux.
+pub fn path_identity(path: &Path) -> Option<String> {
+    let (boot, metadata) =
+        (fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?, path.metadata().ok()?);
+    Some(Digest::of(format!("{boot} {} {}", metadata.dev(), metadata.ino()).as_bytes()).to_string())
 }

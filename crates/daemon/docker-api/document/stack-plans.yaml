@@ -13,6 +13,18 @@ paths:
           description: The plan, its refusals, or the queries that precede it.
           content: {application/json: {schema: {$ref: '#/components/schemas/StackPlan'}}}
 
+  /drover/stacks/{name}/adopt:
+    post:
+      operationId: adoptStackData
+      summary: Copy the paths of nodes that the `Adoptions` of a plan name into project volumes
+      description: Request the plan again afterwards. Closing the connection cancels an unfinished copy.
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/StackRequest'}}}}
+      responses:
+        '200':
+          description: Lines of progress, and then the lines for the user.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
   /drover/stacks/{name}/deploy:
     post:
       operationId: deployStack
@@ -98,6 +110,7 @@ components:
         Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
         Notes: {type: array, items: {type: string}, description: 'The effects that are never refused, then the risks.'}
         Archives: {type: object, additionalProperties: {type: string}, description: 'The archives that the deployment needs, with their paths in the project.'}
+        Adoptions: {type: array, items: {type: object}, description: 'Each `Path` of a node that has to be copied into a `Volume` first.'}
         Running: {$ref: '#/components/schemas/Release'}
 
     PlanStep:

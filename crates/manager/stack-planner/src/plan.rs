@@ -102,6 +102,10 @@ impl Planner<'_> {
         self.check_progress()?;
         let unwritten = self.unwritten_volumes(&changes);
         dry_run.assume_empty(&unwritten);
+        for spec in control::specs_after_adoption(self.view, self.stack, &self.output.adoptions) {
+            // The write of the deployment has the same error.
+            let _is_refused = dry_run.put_service(spec);
+        }
         let initial = dry_run.view().clone();
         self.try_objects(&mut dry_run, &removed, &networks, &versions.written);
         // Without its network, a service would be refused for the wrong reason.

@@ -74,7 +74,8 @@ fn status(path: &Path) -> PathStatus {
     }
     let digest = project_archive::content_digest(path);
     let has_content = digest != Some(Digest::of(b""));
-    PathStatus { kind, storage, has_content, digest: digest.map(|digest| digest.to_string()) }
+    let (digest, identity) = (digest.map(|digest| digest.to_string()), project_archive::path_identity(path));
+    PathStatus { kind, storage, has_content, digest, identity }
 }
 
 #[cfg(test)]
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_small_content_has_a_digest() {
+    fn copies_have_the_same_digest_but_not_the_same_identity() {
         let dir = tempfile::tempdir().unwrap();
         let [a, b] = ["a", "b"].map(|name| dir.path().join(name));
         for path in [&a, &b] {
@@ -92,10 +93,12 @@ mod tests {
             assert!(!status(path).has_content);
             fs::write(path.join("sub/file"), "text").unwrap();
         }
-        assert!(status(&a).digest.is_some() && status(&a) == status(&b));
+        assert!(status(&a).digest.is_some() && status(&a).digest == status(&b).digest);
+        assert!(status(&a).identity != status(&b).identity && status(&a) == status(&a.join("sub/..")));
 
-        fs::write(b.join("large"), vec![1; 1 << 20]).unwrap();
+        fs::write(b.join("large"), vec![1; 2 << 20]).unwrap();
 
-        assert!(status(&b).has_content && status(&b).digest.is_none());
+        assert!(status(&a).digest != status(&b).digest);
+        assert!(status(&b.join("large")).has_content && status(&b.join("large")).digest.is_none());
     }
 }

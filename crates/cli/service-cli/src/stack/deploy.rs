@@ -118,8 +118,7 @@ fn is_conflict(error: &anyhow::Error) -> bool {
 /// Gets the plan, uploads its archives, and lets the manager commit it.
 async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Planning) -> Result<Deployment> {
     let stack = &planning.stack.name.clone();
-    let route = Route::new(planning.path("plan"));
-    let plan = planning.fetch(context, route).await?;
+    let plan = planning.fetch_after_adoption(context).await?;
     let shown = planning.request.expected.replace(plan.effects());
     if shown.is_none() || !plan.refusals.is_empty() {
         planning.report(context, &plan)?;

@@ -41,6 +41,9 @@ pub(super) struct DeployOptions {
     /// the same files have defined before
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     prune: Option<bool>,
+    /// Replace existing project volumes by the data in this checkout on a node, and keep them as former copies
+    #[arg(long)]
+    adopt: bool,
     /// Keep the present number of replicas of existing services, whatever the files say
     #[arg(long)]
     keep_replicas: bool,
@@ -118,7 +121,7 @@ impl DeployOptions {
                 forces_builds: self.build,
                 ..StackImages::default()
             },
-            project: project_facts(&stack.project_mounts),
+            project: ProjectFacts { replaces_volumes: self.adopt, ..project_facts(&stack.project_mounts) },
             origin,
             plain_services: stack.plain_services.clone(),
             prune: self.prune,

@@ -139,6 +139,10 @@ impl Planning {
             self.request.images.resolved.insert(name.clone(), result.as_ref().ok().cloned());
             self.unresolved.extend(result.err().map(|unresolved| (name.clone(), unresolved)));
         }
+        for path in &queries.data {
+            let statuses = git::FileStatuses::read(path).await?;
+            self.request.project.data.insert(path.clone(), super::adoption::find_data(path, &statuses));
+        }
         for query in &queries.sources {
             self.request.project.sources.push(self.archives.pack(context, query, queries).await);
         }

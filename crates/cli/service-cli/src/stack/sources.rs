@@ -33,6 +33,7 @@ pub(super) fn inspect(path: &Path) -> LocalPath {
         is_private: file.as_ref().is_some_and(|it| it.mode() & GROUP_AND_OTHERS == 0),
         is_sqlite: is_sqlite(path),
         is_database: has_database_files(path),
+        identity: project_archive::path_identity(path),
     }
 }
 
@@ -137,9 +138,13 @@ impl Archives {
             }
             let status_of = |name: &String| (name.clone(), git.of(if is_file { "" } else { name.as_str() }));
             source.statuses = source.tree.keys().map(status_of).collect();
+            let origin = if queries.adopted.contains_key(&path) {
+                Some(engine_json::ADOPTED_ORIGIN.to_owned())
+            } else {
+                self.origin.clone().filter(|_| !git.has_repository())
+            };
             // Omitted files would count as deleted.
-            source.origin =
-                self.origin.clone().filter(|_| !git.has_repository() && answer.omission.is_none());
+            source.origin = origin.filter(|_| answer.omission.is_none());
         }
         let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
         let name = upload.packed.archive.to_string();
@@ -162,7 +167,8 @@ impl Archives {
             SourceContent::ExistingVolume => false,
         };
         let (allowed, mounted, databases) = (&self.allowed, &self.mounted, &queries.database_paths);
-        Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new }.read(answer)?)
+        let adopted_at = queries.adopted.get(root).copied();
+        Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new, adopted_at }.read(answer)?)
     }
 
     /// Returns the files of the running archive that the commit has, but not this checkout. They are no deletions.

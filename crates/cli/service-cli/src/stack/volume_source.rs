@@ -10,6 +10,7 @@ use engine_json::{GitStatus, Omission, PackedSource};
 use project_archive::tree::{self, Entry};
 use project_archive::{BYTES_MAX, ENTRIES_MAX, Tree};
 
+use super::adoption::is_unchanged_since;
 use super::git::FileStatuses;
 
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
@@ -32,6 +33,8 @@ pub(super) struct VolumeSource<'a> {
     pub databases: &'a [PathBuf],
     /// Set if the volume does not exist yet. Only then it can get a database.
     pub is_new: bool,
+    /// The time at which the volume has adopted this very path. The untracked files from before belong to the application.
+    pub adopted_at: Option<i64>,
 }
 
 impl VolumeSource<'_> {
@@ -81,6 +84,10 @@ impl VolumeSource<'_> {
         let mut omitted = Vec::new();
         answer.databases.clear();
         let content = tree::read_except(self.root, self.allowed, &mut |name| {
+            let adopted_at = self.adopted_at.filter(|_| self.statuses.of(name) != GitStatus::Tracked);
+            if adopted_at.is_some_and(|time| is_unchanged_since(&self.path(name), time)) {
+                return true;
+            }
             if is_omitted(name) {
                 omitted.push(name.to_owned());
                 return true;
@@ -115,13 +122,14 @@ impl VolumeSource<'_> {
         content.values().map(|entry| size(entry) + BYTES_MAX / ENTRIES_MAX as u64).sum()
     }
 
-    /// Returns `true` for a database of SQLite that Git does not track.
     fn is_local_sqlite(&self, name: &str) -> bool {
-        !name.is_empty()
-            && self.statuses.of(name) != GitStatus::Tracked
-            && !name.split('/').any(belongs_to_tool)
-            && is_sqlite(&self.path(name))
+        !name.is_empty() && is_local_sqlite(&self.path(name), name, self.statuses)
     }
+}
+
+/// Returns `true` for a database of SQLite that Git does not track. `name` is its path in the source.
+pub(super) fn is_local_sqlite(path: &Path, name: &str, statuses: &FileStatuses) -> bool {
+    statuses.of(name) != GitStatus::Tracked && !name.split('/').any(belongs_to_tool) && is_sqlite(path)
 }
 
 pub(super) fn is_sqlite(path: &Path) -> bool {
@@ -164,6 +172,7 @@ mod tests {
             mounted: &mounted,
             databases: &[],
             is_new,
+            adopted_at: None,
         };
         let query = SourceQuery { path: root.clone(), content: SourceContent::NewVolume };
         let mut answer = PackedSource {

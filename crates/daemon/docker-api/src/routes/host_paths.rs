@@ -1,10 +1,10 @@
-//! Which nodes have the sources of bind mounts. Only administrators may ask, as only they may mount them.
+//! Which nodes have the sources of bind mounts. Only those may ask who may mount them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathStatus};
 use futures_util::future::join_all;
-use model::{Availability, Node, NodeId, NodeState};
+use model::{Availability, GrantKind, Node, NodeId, NodeState};
 use stack_planner::eligible_nodes;
 use store::View;
 
@@ -38,8 +38,30 @@ async fn of_cluster(app: App, Json(HostPathsRequest { queries }): Json<HostPaths
     Ok(respond::ok(&HostPaths { results: ask_nodes(&app, &queries).await? }))
 }
 
+/// Like [`ask_nodes`], for the paths that the user is granted. Without any, there are no answers.
+pub(super) async fn ask_as_user(
+    app: &App,
+    mut queries: Vec<HostPathQuery>,
+) -> Result<Vec<Vec<NodePaths>>, ApiError> {
+    if let Some(principal) =
+        app.principal.as_ref().filter(|_| app.require_admin("mounts host paths").is_err())
+    {
+        let view = app.control()?.view();
+        let user = principal.find(&view)?;
+        for query in &mut queries {
+            query
+                .paths
+                .retain(|path| user.granted(GrantKind::Path).any(|it| it.trim_end_matches('/') == path));
+        }
+        if queries.iter().all(|query| query.paths.is_empty()) {
+            return Ok(Vec::new());
+        }
+    }
+    ask_nodes(app, &queries).await
+}
+
 /// Returns the answers of the eligible nodes to each query.
-pub(super) async fn ask_nodes(app: &App, queries: &[HostPathQuery]) -> Result<Vec<Vec<NodePaths>>, ApiError> {
+async fn ask_nodes(app: &App, queries: &[HostPathQuery]) -> Result<Vec<Vec<NodePaths>>, ApiError> {
     let view = app.control()?.linearizable_view().await?;
     let client = &node_client(app.backend.clone());
     let mut calls = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use control::{BindRequest, TriedWrite};
+use control::{BindRequest, OperationClient, TriedWrite};
 use engine_json::{self as json, ClientQueries, PlanAction, StackDeployment, StackPlan, StackRequest};
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
@@ -12,10 +12,12 @@ use stack_planner::{ArchiveStatus, CommitError, NodeQueries, Observations, Outco
 
 use super::revision::RecordingControl;
 use super::route_table::Routes;
+use super::volume_move::{api_error, client_state, to_progress};
 use super::{
     docker_volumes, dry_run, dry_run_pool, host_paths, network, project_archive, release, risk, service,
     volume_binding,
 };
+use crate::api_http::operation::{self, OnDisconnect};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, StackJson, Version};
 use crate::{ApiError, Status, respond};
@@ -24,11 +26,10 @@ use crate::{ApiError, Status, respond};
 const CONCURRENT_LOOKUPS: usize = 16;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Validate, "/drover/stacks/{name}/plan", plan).post(
-        Permission::Write,
-        "/drover/stacks/{name}/deploy",
-        deploy,
-    )
+    Routes::default()
+        .post(Permission::Validate, "/drover/stacks/{name}/plan", plan)
+        .post(Permission::Write, "/drover/stacks/{name}/adopt", adopt)
+        .post(Permission::Write, "/drover/stacks/{name}/deploy", deploy)
 }
 
 async fn plan(
@@ -51,6 +52,26 @@ async fn plan(
         }
     };
     Ok(respond::ok(&output))
+}
+
+/// Makes the adoptions of a plan. That has only paths which the user may probe, and volumes of the stack.
+async fn adopt(
+    app: App,
+    Name(stack): Name,
+    version: Version,
+    StackJson(request): StackJson<StackRequest, { StackRequest::BYTES_MAX }>,
+) -> RouteResult {
+    let Outcome::Planned(plan) = observe_and_plan(&app, &stack, &check_request(request, version)?).await?
+    else {
+        return Err(ApiError::new(Status::Conflict, "the plan has changed since it was requested"));
+    };
+    let (control, adoptions) = (app.control()?.with_principal(None), plan.output.adoptions);
+    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+        let progress = |step: model::CutoverStep| reporter.report(to_progress(step));
+        let state = || client_state(&app, &reporter, OnDisconnect::Cancel);
+        let client = OperationClient { progress: &progress, state: &state };
+        control.adopt_paths(&stack, &adoptions, client).await.map_err(api_error)
+    }))
 }
 
 /// Responds with 409 unless the request is one that has a plan, which a client finds out with the route for plans.
@@ -80,6 +101,11 @@ async fn deploy(
         Outcome::Refused(output) => return Err(conflict(&output.refusals)),
         Outcome::Planned(plan) if !plan.output.missing_builds.is_empty() => {
             return Err(conflict(&plan.output.missing_builds));
+        }
+        Outcome::Planned(plan) if !plan.output.adoptions.is_empty() => {
+            return Err(conflict(&[
+                "data of a node has to be adopted first: deploy with a current client".to_owned()
+            ]));
         }
         Outcome::Planned(plan) => plan,
     };
@@ -155,9 +181,7 @@ async fn observe(
 ) -> Result<(), ApiError> {
     let NodeQueries { host_paths, deliveries, host_files, archives } = queries;
     if !host_paths.is_empty() {
-        let may_ask = app.require_admin("mounts host paths").is_ok();
-        observed.host_paths =
-            Some(if may_ask { host_paths::ask_nodes(app, &host_paths).await? } else { Vec::new() });
+        observed.host_paths = Some(host_paths::ask_as_user(app, host_paths).await?);
     }
     for (volume, files) in deliveries {
         let plans =

@@ -1,7 +1,262 @@
-//! The adoption of data that a node has at the source of a project volume.
+//! Decides which project volumes adopt the data that a node has at their source.
+//!
+//! Such data is adopted, or the deployment is refused: it is never ignored, and never merged into a volume. A node's *own
+//! checkout* is the very directory from which the client deploys.
+
+use std::path::Path;
+
+use engine_json::{FileAction, LocalData, NodePaths, PathKind, PlannedAdoption, Risk, RiskFinding};
+use model::FormatVersion;
 
 use super::conversion::{Converter, VolumeRoot};
+use super::facts::{Source, lacks, status};
+use super::host_directories::bound_nodes;
+use super::nodes::node_names;
+use super::volume_source::VolumeSource;
 
-impl Converter<'_, '_> {
-    pub(super) fn adopt(&mut self, _roots: &[VolumeRoot<'_>]) {}
+/// What is known about a volume whose source is in a node's own checkout.
+struct Evidence<'a> {
+    data: &'a LocalData,
+    /// Set if the volume does not exist, or if the user wants it replaced.
+    is_replaceable: bool,
+    /// Set if all its services can run on that node.
+    can_run: bool,
+    /// The time at which it has adopted this path.
+    adopted_at: Option<i64>,
+    /// Set if the checkout has a file from before the volume, which the volume lacks.
+    has_older_file: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    /// The files arrive as from any other computer.
+    Deliver,
+    Adopt,
+    /// The database is on a node that cannot run its service.
+    WrongNode,
+    /// The volume lacks data of the checkout.
+    Diverged,
+}
+
+fn decide(evidence: &Evidence<'_>) -> Verdict {
+    let Evidence { data, is_replaceable, can_run, adopted_at, has_older_file } = *evidence;
+    let has_database = data.database_changed_at.is_some();
+    if !has_database && (data.files.is_empty() || !can_run) {
+        return Verdict::Deliver;
+    }
+    if is_replaceable {
+        return if can_run { Verdict::Adopt } else { Verdict::WrongNode };
+    }
+    let has_diverged = match adopted_at {
+        Some(adopted_at) => data.database_changed_at.is_some_and(|changed_at| changed_at > adopted_at),
+        None => has_database || has_older_file,
+    };
+    if has_diverged { Verdict::Diverged } else { Verdict::Deliver }
+}
+
+impl<'p, 'a> Converter<'p, 'a> {
+    /// Plans the adoptions. Returns `false` for a volume that gets no archive in this plan.
+    pub(super) fn check_data(&mut self, root: &VolumeRoot<'_>) -> bool {
+        let is_on_host = root.is_new || self.facts.running_host_path(root.source).is_some();
+        if let Some(host) = root.former_host_path.as_deref().filter(|_| is_on_host)
+            && let Some(node) = self.node_with_host_path(root.source, host)
+        {
+            self.adopt(root, node, host);
+            return false;
+        }
+        let has_content = |node: &&NodePaths| status(node, root.path).has_content;
+        let own = self.own_nodes(root.path, root.path);
+        if own.is_empty() && !(root.is_new && self.facts.nodes.iter().any(|node| has_content(&node))) {
+            return true;
+        }
+        let Some(data) = self.planner.request.project.data.get(root.path) else {
+            self.planner.queries.client.data.insert(root.path.to_owned());
+            return false;
+        };
+        if let Some(node) = own.iter().find(|node| self.can_run(root, node)).or(own.first()) {
+            return self.check_own_checkout(root, node, data);
+        }
+        let differs =
+            |node: &&NodePaths| data.digest.is_none() || status(node, root.path).digest != data.digest;
+        if let Some(nodes) = node_names(self.facts.nodes.iter().filter(has_content).filter(differs)) {
+            let text = format!("it would start without the data at {} on {nodes}", root.path.display());
+            let remedy = format!("to adopt that data, run `{}` in the checkout there", self.command(&[]));
+            self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
+        }
+        true
+    }
+
+    /// Returns the nodes on which a host path is the very directory or file that the client has at a source.
+    pub(super) fn own_nodes(&self, source: &Path, host: &Path) -> Vec<&'p NodePaths> {
+        let identity = self.planner.request.project.paths.get(source).and_then(|it| it.identity.as_ref());
+        let nodes = self.facts.nodes.iter();
+        nodes.filter(|node| identity.is_some() && status(node, host).identity.as_ref() == identity).collect()
+    }
+
+    /// Returns the path from which this plan fills a volume, and its node.
+    pub(super) fn adopted_path(&self, volume: &str) -> Option<String> {
+        let adoption = self.planner.output.adoptions.iter().find(|it| it.volume == volume)?;
+        let node = self.facts.nodes.iter().find(|node| node.node_id == adoption.node_id)?;
+        Some(format!("{} on node {}", format::escape::line(&adoption.path), node.node))
+    }
+
+    fn check_own_checkout(&mut self, root: &VolumeRoot<'_>, node: &NodePaths, data: &LocalData) -> bool {
+        let binding = self.planner.view.volume_binding(&root.volume);
+        let adoption =
+            binding.and_then(|it| it.adoption.as_ref()).filter(|it| Path::new(&it.path) == root.path);
+        let adopted_at = adoption.and_then(|it| it.completed_at).map(|time| time.0);
+        let plans = self.planner.observed.deliveries.get(&root.volume).into_iter().flatten();
+        let has_older_file = plans.flat_map(|plan| &plan.changes).any(|change| {
+            let times = data.files.get(&change.path).zip(binding);
+            matches!(change.action, FileAction::Add | FileAction::Skip | FileAction::Conflict)
+                && times.is_some_and(|(created_at, binding)| *created_at < binding.meta.created_at.0)
+        });
+        let is_replaceable = root.is_new || self.planner.request.project.replaces_volumes;
+        let can_run = self.can_run(root, node);
+        let (name, volume) = (self.facts.names.relative(root.path), &root.volume);
+        match decide(&Evidence { data, is_replaceable, can_run, adopted_at, has_older_file }) {
+            Verdict::Deliver => {}
+            Verdict::Adopt => {
+                self.adopt(root, node, root.path);
+                return false;
+            }
+            Verdict::WrongNode => {
+                let text = format!(
+                    "the database in {name} is on node {}, where its services cannot run: let them run there, and change \
+                     the node afterwards with `drover volume move`",
+                    node.node
+                );
+                self.refuse(root.source, &text);
+                return false;
+            }
+            Verdict::Diverged => {
+                let text = format!("{name} on node {} has data that volume {volume} lacks", node.node);
+                let remedy = format!(
+                    "to run with that data, and set the volume aside, run `{}`; otherwise move it out of the project",
+                    self.command(&["--adopt"])
+                );
+                self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
+            }
+        }
+        self.planner.queries.client.adopted.extend(adopted_at.map(|time| (root.path.to_owned(), time)));
+        true
+    }
+
+    /// Returns the node on which the stack has used a host path, unless none has that path.
+    fn node_with_host_path(&mut self, source: &Source, host: &Path) -> Option<&'p NodePaths> {
+        let (facts, mut ids) = (self.facts, bound_nodes(self.facts, host));
+        if ids.is_empty() && facts.running_host_path(source).is_some() {
+            ids.extend(facts.services.get(&source.mount.service).into_iter().flat_map(|it| &it.nodes));
+        }
+        let has_data = |node: &&NodePaths| {
+            if ids.is_empty() {
+                status(node, host).has_content
+            } else {
+                ids.contains(&node.node_id) && !lacks(node, host)
+            }
+        };
+        let nodes: Vec<&NodePaths> = facts.nodes.iter().filter(has_data).collect();
+        if nodes.len() > 1 {
+            let (path, names) = (host.display().to_string(), node_names(nodes.iter().copied())?);
+            let command = problem::command_line(["drover", "volume", "bind", &path, "NODE"]);
+            self.refuse(
+                source,
+                &format!("{path} has data on {names}: choose the one to adopt with `{command}`"),
+            );
+        }
+        nodes.first().copied()
+    }
+
+    /// Returns `true` if the services of a volume may run on a node, and have their other data there.
+    fn can_run(&self, root: &VolumeRoot<'_>, node: &NodePaths) -> bool {
+        let (facts, replaces) = (self.facts, self.planner.request.project.replaces_volumes);
+        let is_bound_elsewhere = |service: &String| {
+            let copies = self.planner.view.volume_bindings().flat_map(|binding| &binding.copies);
+            copies
+                .filter(|(id, _)| id.to_string() != node.node_id)
+                .any(|(_, it)| it.replicas.contains_key(service))
+        };
+        let mut users = self
+            .decisions
+            .iter()
+            .filter(|(source, it)| it.volume(facts, source).as_ref() == Some(&root.volume));
+        // Volumes that are replaced leave their node.
+        node.available
+            && users.all(|(source, _)| {
+                source.eligible.contains(&node.node_id)
+                    && (replaces || !root.is_new || !is_bound_elsewhere(&source.mount.service))
+            })
+    }
+
+    fn adopt(&mut self, root: &VolumeRoot<'_>, node: &NodePaths, path: &Path) {
+        let expected = if root.is_file { PathKind::File } else { PathKind::Directory };
+        let kind = status(node, path).kind;
+        let obstacle = if self.planner.view.format() < FormatVersion::V7 {
+            "before the active format of the cluster is 7: `drover info` shows what that waits for"
+        } else if kind == PathKind::Unknown {
+            "while that node does not answer, nor by a user without a grant for the path"
+        } else if kind != expected {
+            "unless this checkout has the same kind of file there, a file or a directory"
+        } else {
+            self.volume_sources.insert(root.volume.clone(), VolumeSource::default());
+            let (volume, node_id, path) =
+                (root.volume.clone(), node.node_id.clone(), path.display().to_string());
+            self.planner.output.adoptions.push(PlannedAdoption {
+                volume,
+                node_id,
+                path,
+                is_file: root.is_file,
+            });
+            return;
+        };
+        self.refuse(
+            root.source,
+            &format!("{} on node {} cannot be adopted {obstacle}", path.display(), node.node),
+        );
+    }
+
+    fn command(&self, flags: &[&'a str]) -> String {
+        let words = ["drover", "stack", "deploy"].into_iter().chain(flags.iter().copied());
+        problem::command_line(words.chain([self.planner.stack]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Adopt, Deliver, Diverged, WrongNode};
+    use super::*;
+
+    #[test]
+    fn data_of_an_own_checkout_is_neither_ignored_nor_merged() {
+        for (words, expected) in [
+            ("new", Deliver),
+            ("new upload", Adopt),
+            ("new database", Adopt),
+            ("new upload drained", Deliver),
+            ("new database drained", WrongNode),
+            ("upload", Deliver),
+            ("upload older", Diverged),
+            ("database", Diverged),
+            ("database drained", Diverged),
+            ("database upload older adopted-later", Deliver),
+            ("database adopted-earlier", Diverged),
+            ("new database adopted-earlier", Adopt),
+        ] {
+            let has = |word: &str| words.split(' ').any(|it| it == word);
+            let data = LocalData {
+                files: has("upload").then(|| ("upload".to_owned(), 1)).into_iter().collect(),
+                database_changed_at: has("database").then_some(2),
+                digest: None,
+            };
+            let evidence = Evidence {
+                data: &data,
+                is_replaceable: has("new"),
+                can_run: !has("drained"),
+                adopted_at: has("adopted-earlier").then_some(1).or(has("adopted-later").then_some(3)),
+                has_older_file: has("older"),
+            };
+
+            assert_eq!(decide(&evidence), expected, "{words}");
+        }
+    }
 }

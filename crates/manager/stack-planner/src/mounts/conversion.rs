@@ -66,8 +66,8 @@ impl<'p, 'a> Converter<'p, 'a> {
 
     /// Replaces the bind mounts of the project in the specs, and adds the labels that describe them.
     pub fn convert_services(mut self, changes: &mut [ServiceChange<'_>]) -> ProjectFiles {
-        let (facts, decisions, roots) = (self.facts, self.decisions, self.volume_roots());
-        self.adopt(&roots);
+        let (facts, decisions, mut roots) = (self.facts, self.decisions, self.volume_roots());
+        roots.retain(|root| self.check_data(root));
         self.choose_volume_sources(&roots, changes);
         let directories = host_directories::directories(facts, decisions);
         let bindings = self.first_bindings(&directories);
@@ -84,7 +84,9 @@ impl<'p, 'a> Converter<'p, 'a> {
         self.planner.output.refusals.extend(MountMessage::lines(self.errors));
         self.planner.warn_of_mounts(self.warnings);
         let queries = &mut self.planner.queries.client;
-        if !queries.sources.is_empty() {
+        if queries.sources.is_empty() {
+            queries.adopted.clear();
+        } else {
             queries.salt.clone_from(&facts.project.salt);
             queries.format = self.planner.view.format().number();
             queries.database_paths = self.database_paths;
@@ -153,7 +155,9 @@ impl<'p, 'a> Converter<'p, 'a> {
                 let root = if let Decision::Volume(root) = decision { root } else { path };
                 *mount = self.volume_mount(source, root, &volume, subpath(source, decision))?;
                 changes = self.volume_sources[&volume].change_lines(facts, path);
-                if *decision == Decision::FileVolume {
+                if let Some(origin) = self.adopted_path(&volume) {
+                    format!("volume {volume}, with a copy of {origin}")
+                } else if *decision == Decision::FileVolume {
                     format!("volume {volume}, with the file {name}")
                 } else if self.volume_sources[&volume].is_missing {
                     format!("volume {volume}, a directory that is not on this computer")
@@ -183,7 +187,8 @@ impl<'p, 'a> Converter<'p, 'a> {
     }
 
     fn volume_mount(&self, source: &Source, root: &Path, volume: &str, subpath: &Path) -> Option<Mount> {
-        let value = self.source_label(source, root, volume)?.to_owned();
+        let of_copy = self.adopted_path(volume).map(|_| model::EMPTY_PROJECT_SOURCE);
+        let value = of_copy.or_else(|| self.source_label(source, root, volume))?.to_owned();
         let labels =
             [(model::STACK_LABEL, self.facts.names.stack.clone()), (label::PROJECT_SOURCE.name, value)];
         Some(Mount {

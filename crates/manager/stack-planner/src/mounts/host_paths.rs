@@ -58,6 +58,8 @@ impl<'p> Converter<'p, '_> {
     /// Refuses the deployment if a node that runs the service lacks a file of the project, or has another version of it.
     fn check_edits(&mut self, source: &Source, host: &Path, mut nodes: Vec<&NodePaths>) {
         let running = self.facts.services.get(&source.mount.service).map(|it| &it.nodes);
+        let own = self.own_nodes(&source.mount.source, host);
+        nodes.retain(|node| !own.contains(node));
         // The status of a path is also unknown to a user who may not read it.
         nodes.retain(|node| {
             status(node, host).kind != PathKind::Unknown
