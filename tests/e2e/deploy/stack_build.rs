@@ -164,8 +164,7 @@ fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     deploy("one", "stack plan shop").prints(&["keep   service shop_web"]);
     deploy("branch", "stack plan shop").prints(&["update service shop_web"]);
 
-    deploy("two", "stack deploy --no-build shop")
-        .prints(&["is not built by this command", "Updating service shop_web"]);
+    deploy("two", "stack deploy --no-build shop").prints(&["Updating service shop_web"]);
     assert_eq!(inspect("Image").success(), image);
     inspect("Env").prints(&["VERSION=two"]);
 

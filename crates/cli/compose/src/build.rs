@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use engine_json::{Labels, Ulimit};
 
 use crate::base_directory::BaseDirectory;
-use crate::location::Diagnostics;
 use crate::profiles::Profiles;
 use crate::secret_content::SecretContent;
 use crate::yaml::{Map, Node, Value};
@@ -76,21 +75,15 @@ pub(crate) fn sections(file: &mut Node) -> impl Iterator<Item = &mut Node> {
         .filter(|build| build.value != Value::Null)
 }
 
-/// Removes the sections of the services that have to get their `image` from a registry, and says so.
-pub(crate) fn remove_unneeded(file: &mut Node, profiles: &Profiles, diagnostics: &mut Diagnostics) {
+/// Removes the sections of the services that have to get their `image` from a registry.
+pub(crate) fn remove_unneeded(file: &mut Node, profiles: &Profiles) {
     for service in values(file, "services").filter(|service| profiles.is_enabled(service)) {
         let (image, policy) = (service.text_of("image"), service.text_of("pull_policy"));
-        let Some(build) = service.get("build").filter(|_| !image.is_empty()) else { continue };
-        let reason = if image.contains('@') {
-            "it has a digest"
-        } else if ["always", "daily", "weekly", "every_"].iter().any(|word| policy.starts_with(word)) {
-            "`pull_policy` asks for that of the registry"
-        } else {
-            continue;
-        };
-        diagnostics.warn(build.problem(format!("the image {image} is not built, since {reason}")));
-        service.take("build");
-        service.take("pull_policy");
+        let is_pulled = ["always", "daily", "weekly", "every_"].iter().any(|word| policy.starts_with(word));
+        if service.get("build").is_some() && !image.is_empty() && (is_pulled || image.contains('@')) {
+            service.take("build");
+            service.take("pull_policy");
+        }
     }
 }
 

@@ -57,7 +57,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
         file.replace_sources(&mut node, &loader.sources)?;
     }
     if request.builds == BuildMode::AsNeeded {
-        build::remove_unneeded(&mut node, &loader.profiles, &mut loader.diagnostics);
+        build::remove_unneeded(&mut node, &loader.profiles);
     }
     Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
 }

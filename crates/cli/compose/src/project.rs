@@ -179,15 +179,13 @@ fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnost
     let Value::Map(map) = &node.value else { return };
     for (name, entry) in map {
         let Some(key) = table.find(name) else { continue };
-        match (name.as_str(), builds) {
-            ("build", BuildMode::Skip) => report_skipped_build(map, &entry.at, diagnostics),
-            ("build", BuildMode::Show) => continue,
-            _ => {}
+        if name == "build" && builds == BuildMode::Show {
+            continue;
         }
         let support_problem =
             |status: &str, reason: &str| entry.at.problem(format!("`{name}` {status}: {reason}"));
         match key.support {
-            KeySupport::Supported(_) => {}
+            KeySupport::Supported(_) | KeySupport::Inapplicable(_) => {}
             KeySupport::Ignored(reason) => diagnostics.warn(support_problem("has no effect", reason)),
             KeySupport::Unsupported(reason) => {
                 diagnostics.errors.push(support_problem("is not supported", reason))
@@ -221,11 +219,4 @@ fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnost
             | ValueSyntax::Any => {}
         }
     }
-}
-
-/// Reports that the image of a service is not built.
-fn report_skipped_build(service: &Map, at: &Location, diagnostics: &mut Diagnostics) {
-    let name = service.get("image").and_then(|entry| entry.node.as_text());
-    let image = name.map_or_else(|| "the image".to_owned(), |name| format!("the image {name}"));
-    diagnostics.warn(at.problem(format!("{image} is not built by this command")));
 }

@@ -20,6 +20,8 @@ pub enum KeySupport {
     Supported(&'static str),
     /// Ignored with a warning, for this reason.
     Ignored(&'static str),
+    /// Ignored silently, for this reason: no service works differently without it.
+    Inapplicable(&'static str),
     /// Rejected for this reason, because a service would not work without it.
     Unsupported(&'static str),
 }
@@ -182,6 +184,10 @@ const fn ignored(name: &'static str, reason: &'static str) -> Key {
     }
 }
 
+const fn inapplicable(name: &'static str, reason: &'static str) -> Key {
+    Key { support: KeySupport::Inapplicable(reason), ..ignored(name, reason) }
+}
+
 const fn unsupported(name: &'static str, reason: &'static str) -> Key {
     Key {
         name,
@@ -272,6 +278,7 @@ fn write_section(
         let (status, description) = match key.support {
             KeySupport::Supported(description) => ("supported", description),
             KeySupport::Ignored(reason) => ("ignored, with a warning", reason),
+            KeySupport::Inapplicable(reason) => ("ignored", reason),
             KeySupport::Unsupported(reason) => ("rejected", reason),
         };
         let sample = if key.sample.is_empty() { String::new() } else { format!("`{}`", key.sample) };

@@ -87,7 +87,7 @@ pub(crate) fn route(text: &str, at: &Location, _: &mut Diagnostics) -> LongSynta
 }
 
 /// `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, with ranges
-pub(crate) fn ports(text: &str, at: &Location, diagnostics: &mut Diagnostics) -> LongSyntax {
+pub(crate) fn ports(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     let refuse = |reason: &str| {
         at.problem(format!(
             "invalid port {text:?}: {reason}; write [PUBLISHED:]TARGET[/PROTOCOL], such as \"8080:80\""
@@ -102,11 +102,6 @@ pub(crate) fn ports(text: &str, at: &Location, diagnostics: &mut Diagnostics) ->
     let Some(ports) = expand_port_ranges(&PortConfig::default(), targets, published) else {
         return Err(refuse("both ranges must have the same length"));
     };
-    if address == Some("") {
-        diagnostics.warn(at.problem(format!(
-            "the port {text:?} has an empty host address, and is open on all addresses: write 0.0.0.0 if that is intended"
-        )));
-    }
     let address = address.filter(|address| !address.is_empty());
     let entry = |port: PortConfig| {
         let target = Node::text(port.target_port.to_string(), at);
@@ -190,8 +185,8 @@ pub(crate) fn mount(text: &str, at: &Location, diagnostics: &mut Diagnostics) ->
         match option {
             "ro" => node.set("read_only", Node::text("true", at)),
             "rw" => drop(node.take("read_only")),
-            "z" | "Z" => diagnostics
-                .warn_once(at.problem("the volume options `z` and `Z` have no effect: files are not relabeled")),
+            // Containers have no SELinux labels, so that files need none.
+            "z" | "Z" => {}
             "nocopy" | "volume-nocopy" => {
                 node.set("volume", Node::map([("nocopy", Node::text("true", at))], at))
             }
@@ -247,19 +242,6 @@ mod tests {
         for text in ["", "x", "0", "70000", "1-", "2-1", "1-3:1-2", "a:1"] {
             assert!(check(ports, text).unwrap_err().starts_with("invalid port"), "{text}");
         }
-    }
-
-    #[test]
-    fn each_empty_host_address_gets_a_warning_and_relabeling_gets_one() {
-        let (mut of_ports, mut of_mounts) = (Diagnostics::default(), Diagnostics::default());
-
-        for (line, port, volume) in [(1, ":80:80", "a:/a:z"), (2, ":443:443", "b:/b:ro,Z")] {
-            let at = Location { file: "f".into(), line, column: 1 };
-            ports(port, &at, &mut of_ports).unwrap();
-            mount(volume, &at, &mut of_mounts).unwrap();
-        }
-
-        assert_eq!((of_ports.warnings.len(), of_mounts.warnings.len()), (2, 1));
     }
 
     #[test]

@@ -271,13 +271,24 @@ fn warnings(text: &str) -> Vec<String> {
 fn unknown_volume_options_cause_a_warning() {
     let file = "services: {a: {image: x, volumes: ['/a:/a:roz', '/b:/b:ro,Z']}}";
 
-    let [unknown, label] = &warnings(file)[..] else { panic!("{:?}", warnings(file)) };
+    let [unknown] = &warnings(file)[..] else { panic!("{:?}", warnings(file)) };
 
     assert!(
         unknown.starts_with("compose.yaml:1:36: the unknown volume option `roz` is ignored"),
         "{unknown}"
     );
-    assert!(label.contains("`Z` have no effect"), "{label}");
+}
+
+#[test]
+fn ordinary_file_causes_no_warning() {
+    let file = "
+services:
+  a: {image: x, build: ., attach: false, develop: {watch: []}, ports: [':80:80'], volumes: ['/a:/a:z']}
+  b: {image: x, pull_policy: always, depends_on: {a: {condition: service_started, restart: true}}}";
+
+    let stack = crate::fixture::stack(&[("compose.yaml", file)]).unwrap();
+
+    assert_eq!((warnings(file), stack.warnings), (Vec::new(), Vec::new()));
 }
 
 #[test]

@@ -24,11 +24,6 @@ pub(super) fn warn(service: &Service, node: &Node, diagnostics: &mut Diagnostics
         diagnostics
             .warn(entrypoint.problem("an empty `entrypoint` has no effect without a `command`: add one"));
     }
-    if let Some(policy) = node.get("pull_policy").filter(|_| node.get("build").is_none()) {
-        diagnostics.warn(policy.problem(
-            "`pull_policy` has no effect without `build`: `--resolve-image` determines when a tag is resolved again",
-        ));
-    }
     if let Some(size) = node.get("shm_size").filter(|_| has_shared_memory(node)) {
         diagnostics
             .warn(size.problem(format!("`shm_size` has no effect: the service mounts {SHARED_MEMORY}")));

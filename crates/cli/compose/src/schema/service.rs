@@ -1,7 +1,9 @@
 //! The keys of a service.
 
 use super::deploy::{DEPLOY, GPU};
-use super::{Key, Table, ValueSyntax, extension, ignored, short_syntax, supported, table, unsupported};
+use super::{
+    Key, Table, ValueSyntax, extension, ignored, inapplicable, short_syntax, supported, table, unsupported,
+};
 
 const LIMITS: &str = "services are limited by `deploy.resources`";
 const WINDOWS: &str = "it is for Windows";
@@ -203,7 +205,7 @@ const SERVICE_KEYS: &[Key] = &[
         "`SERVICE:ALIAS` adds an alias to that service, on the networks that both share",
     ),
     ignored("annotations", "containers have labels only"),
-    ignored("attach", "it is for `docker compose up`"),
+    inapplicable("attach", "it is for `docker compose up`"),
     ignored("blkio_config", LIMITS),
     ignored("cgroup", "the daemon's `default-cgroupns-mode` applies"),
     ignored("cgroupns_mode", "the daemon's `default-cgroupns-mode` applies"),
@@ -217,7 +219,7 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("cpu_shares", LIMITS),
     ignored("cpuset", LIMITS),
     ignored("credential_spec", WINDOWS),
-    ignored("develop", "it is for `docker compose watch`"),
+    inapplicable("develop", "it is for `docker compose watch`"),
     ignored("device_cgroup_rules", "`devices` adds the necessary rules"),
     ignored("external_links", "join the network of the other service: its name resolves there"),
     ignored("ipc", "each container has an IPC namespace of its own"),
@@ -250,7 +252,7 @@ const DEPENDENCY_KEYS: &[Key] = &[
         "`service_started`, `service_healthy` or `service_completed_successfully`",
     ),
     supported("required", ValueSyntax::Boolean, "false", "if `false`, a missing service causes no warning"),
-    ignored("restart", "a service keeps running while its dependencies are updated"),
+    inapplicable("restart", "a service keeps running while its dependencies are updated"),
 ];
 
 static TRIGGERS: Table = table(TRIGGERS_KEYS);
@@ -399,7 +401,7 @@ const BIND_KEYS: &[Key] = &[
         "true",
         "`true` sends the [files of the project](#files-of-the-project) to the cluster; `false` mounts the path of the node",
     ),
-    ignored("selinux", "files are not relabeled"),
+    inapplicable("selinux", "files are not relabeled"),
 ];
 
 static VOLUME: Table = table(VOLUME_KEYS);

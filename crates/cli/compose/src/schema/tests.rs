@@ -198,6 +198,10 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
             (_, Ok(_), warnings) if warnings.iter().any(|text| is_reported(text)) => Ok(()),
             (_, stack, warnings) => Err(format!("{stack:?} {warnings:?}")),
         },
+        KeySupport::Inapplicable(_) => match read(&file(Some("x"))) {
+            (_, Ok(_), warnings) if warnings.is_empty() => Ok(()),
+            (_, stack, warnings) => Err(format!("{stack:?} {warnings:?}")),
+        },
         KeySupport::Unsupported(_) => match read(&file(Some("x"))).1 {
             Err(error) if is_reported(&error) => Ok(()),
             other => Err(format!("{other:?}")),

@@ -33,7 +33,10 @@ pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
     of_change.extend(replaced_archives(view, spec));
     of_change.extend(schedule::note(view, spec, facts));
     of_change.extend(unrestored_volumes(view, spec));
-    of_change.extend(writers::sharing_note(view, spec));
+    // The files of a stack show all tasks that mount a volume, so their author intends the sharing.
+    if facts.deployment.is_none() {
+        of_change.extend(writers::sharing_note(view, spec));
+    }
     if let Some(service) = view.service_by_name(&spec.name).filter(|_| facts.is_rollback) {
         of_change.extend(rollback::earlier_secrets(&service.spec, spec));
         of_change.extend(rollback::unchanged_version(view, service, spec));
