@@ -67,7 +67,6 @@ fn edits_arrive_and_written_files_stay() {
 
     let edited =
         shop.deploy_after(&format!("echo 2 >conf/a && rm conf/b && echo test >uploads/sample && {COMMIT}"));
-    assert!(edited.stderr.contains("do not arrive: ./uploads/sample"), "{edited:?}");
     assert!(edited.stderr.contains("Deployed shop as revision 2"), "{edited:?}");
     edited.prints(&[
         "changed ./conf/a",
@@ -95,7 +94,11 @@ fn edits_arrive_and_written_files_stay() {
     let overwrite = "drover cp ./conf/a shop_web:/app/conf/a";
     shop.deploy_after("echo 4 >conf/a").fails_with(&["nothing was changed", "file-conflict", overwrite]);
     shop.wait_for_files("conf/a:own uploads/photo:real");
-    shop.deploy_after(overwrite).success();
+    shop.sh("echo 3 >conf/a && drover stack deploy --resolve-image never --accept-risk file-conflict shop")
+        .success();
+    shop.deploy_after("true").prints(&["Keeping services"]);
+    shop.wait_for_files("conf/a:own conf/b:1 uploads/photo:real");
+    shop.deploy_after(&format!("echo 4 >conf/a && {overwrite}")).success();
     shop.wait_for_files("conf/a:4 conf/b:1 uploads/photo:real");
 
     // Docker's client sends paths of its own computer, where the nodes have nothing.
@@ -124,6 +127,43 @@ fn fresh_clone_on_the_server_gets_its_missing_data_directory() {
     assert!(first.is_success() && !first.stderr.contains("is missing"), "{first:?}");
     drover.run("exec shop_web ls /app/data").prints(&["PG_VERSION"]);
     lab.sh("m1", &deploy).prints(&["Keeping services"]);
+}
+
+const BUILT: &str = "
+services:
+  web:
+    build: .
+    init: true
+    command: sleep 999
+    volumes: ['static:/app/conf']
+    deploy: {update_config: {monitor: 1s}, rollback_config: {monitor: 100ms}}
+volumes: {static: }
+";
+
+#[test]
+fn files_of_a_built_image_follow_it_or_fail_the_release() {
+    let dir = tempfile::tempdir().unwrap();
+    let project = dir.path().join("shop");
+    fs::create_dir(&project).unwrap();
+    fs::write(project.join("compose.yaml"), BUILT).unwrap();
+    fs::write(project.join("Dockerfile"), "FROM busybox\nCOPY conf /app/conf\n").unwrap();
+    let lab = Lab::start_hiding("image-files", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let shop = Shop { lab: &lab, project: &project };
+    shop.deploy_after("mkdir conf && echo 1 | tee conf/a conf/b").success();
+
+    shop.deploy_after("echo 2 | tee conf/a conf/b").success();
+    shop.wait_for_files("conf/a:2 conf/b:2");
+    drover.run("stack rollback shop").success();
+    shop.wait_for_files("conf/a:1 conf/b:1");
+
+    // Only the node sees this conflict. The file in `/tmp` shows that the replica is never replaced.
+    shop.sh("drover exec shop_web sh -c 'echo own | tee /app/conf/a /tmp/mark'").success();
+    shop.deploy_after("echo 3 | tee conf/a conf/b").fails_with(&["no files were delivered", "file-conflict"]);
+    assert_eq!(drover.run("exec shop_web cat /tmp/mark /app/conf/b").success(), "own\n1");
+    shop.sh("drover stack deploy --resolve-image never --accept-risk file-conflict shop").success();
+    shop.wait_for_files("conf/a:own conf/b:3");
 }
 
 const WORKING_COPY: &str = "

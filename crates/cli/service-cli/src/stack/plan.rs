@@ -100,6 +100,7 @@ fn without_archives(mounts: &Value) -> Vec<Mount> {
         }
         if let Some(options) = &mut mount.volume_options {
             options.labels.remove(label::PROJECT_SOURCE.name);
+            options.labels.remove(label::IMAGE_SOURCE.name);
         }
     }
     mounts
