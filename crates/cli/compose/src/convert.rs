@@ -18,6 +18,7 @@ mod routes;
 mod secret;
 mod swap;
 mod triggers;
+mod unset_variables;
 mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +75,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     let mut secret_names = used_names(|service| &service.secrets);
     secret_names
         .extend(services.iter().flat_map(|service| route::certificate_secret_names(&service.spec.labels)));
-    let [secrets, configs] =
+    let [(secrets, missing_secrets), (configs, _)] =
         [(SecretKind::Secret, secret_names), (SecretKind::Config, used_names(|service| &service.configs))]
             .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
     labels::warn_of_objects(&project.node, &mut diagnostics);
@@ -111,6 +112,8 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         definitions,
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),
+        variables: unset_variables::facts(project, service_nodes, &namespace),
+        missing_secrets,
     })
 }
 

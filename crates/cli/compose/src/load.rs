@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flags::PortBudget;
+use model::StackInput;
 
 use crate::base_directory::{BaseDirectory, normalize_path};
 use crate::budget::{Budget, FILE_BYTES_MAX};
@@ -23,7 +24,7 @@ use crate::merge::{apply_resets, merge};
 use crate::normalize::{is_capitalized_boolean, normalize};
 use crate::port_ranges;
 use crate::profiles::Profiles;
-use crate::project::Project;
+use crate::project::{EnvFiles, Project};
 use crate::project_mounts::ProjectSources;
 use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, ValueSyntax};
@@ -59,7 +60,10 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     if request.builds == BuildMode::AsNeeded {
         build::remove_unneeded(&mut node, &loader.profiles);
     }
-    Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
+    let Loader { boundary, sources, profiles, diagnostics, env_files, .. } = loader;
+    let mut project = Project::new(node, scope, request, boundary, sources, &profiles, diagnostics)?;
+    project.env_files = env_files;
+    Ok(project)
 }
 
 /// Returns the requested name, or else `COMPOSE_PROJECT_NAME`, or else the name in the files. It does not load them,
@@ -96,6 +100,8 @@ struct Loader<'a> {
     sections: Sections,
     profiles: Profiles,
     stored_env_file: Option<StoredEnvFile<'a>>,
+    project_env_file: PathBuf,
+    env_files: EnvFiles,
 }
 
 impl<'a> Loader<'a> {
@@ -120,6 +126,8 @@ impl<'a> Loader<'a> {
             bases: Bases::default(),
             sections: Sections::default(),
             profiles: Profiles::default(),
+            project_env_file: dir.join(StackInput::PROJECT_ENV_FILE),
+            env_files: EnvFiles::default(),
             stored_env_file: variables.map(|variables| StoredEnvFile { path: dir.join(".env"), variables }),
         }
     }
@@ -332,6 +340,14 @@ impl<'a> Loader<'a> {
             return Ok(());
         }
         let (name, text) = self.text(path, referenced_at)?;
+        // A pipeline may create an empty file, only because `env_file` requires one.
+        if text.lines().map(str::trim).any(|line| !line.is_empty() && !line.starts_with('#')) {
+            if path == self.project_env_file {
+                self.env_files.names.insert(StackInput::PROJECT_ENV_FILE.to_owned());
+            } else if referenced_at.is_none() {
+                self.env_files.names.insert(name.to_string());
+            }
+        }
         env_file::extend(assignments, &name, &text, format, lookup, &self.budget, &mut self.diagnostics)
     }
 
@@ -340,7 +356,7 @@ impl<'a> Loader<'a> {
         let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) else {
             return Ok(());
         };
-        for entry in services.values_mut() {
+        for (key, entry) in services {
             let service = &mut entry.node;
             // It keeps its keys, since a file that includes this one may enable it.
             if !self.profiles.is_enabled(service) {
@@ -363,6 +379,11 @@ impl<'a> Loader<'a> {
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
+                if name == self.project_env_file
+                    && !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE)
+                {
+                    self.env_files.services_without_project_file.insert(key.clone());
+                }
             }
             let mut labels = Assignments::new();
             for file in label_files.iter().flat_map(Node::items) {

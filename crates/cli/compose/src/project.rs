@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flags::syntax::unset::UnsetReferences;
+
 use crate::build::BuildMode;
 use crate::host::Boundary;
 use crate::location::{Diagnostics, Location, Problem, Problems};
@@ -44,6 +46,17 @@ pub struct Project {
     warnings: Vec<Problem>,
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
     pub(crate) prefixed_keys: BTreeMap<Location, String>,
+    pub(crate) unset: UnsetReferences,
+    pub(crate) env_files: EnvFiles,
+}
+
+/// The env files that have given a project its variables.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct EnvFiles {
+    /// As in [`model::StackInput`].
+    pub names: BTreeSet<String>,
+    /// The keys of the services whose `env_file` names the project's `.env`, if that is missing or empty.
+    pub services_without_project_file: BTreeSet<String>,
 }
 
 impl Project {
@@ -87,12 +100,20 @@ impl Project {
             warnings: diagnostics.warnings,
             interpreted_variables: diagnostics.interpreted_variables,
             prefixed_keys: diagnostics.prefixed_keys,
+            unset: diagnostics.unset,
+            env_files: EnvFiles::default(),
         })
     }
 
     /// Returns the name given in the compose file.
     pub fn name(&self) -> Option<&str> {
         self.node.get("name").and_then(Node::as_text)
+    }
+
+    /// Returns the names that its services have in a stack, whatever their profiles.
+    pub fn service_names(&self, stack: &str) -> BTreeSet<String> {
+        let active = self.node.get("services").and_then(Node::fields).into_iter().flat_map(Map::keys);
+        active.chain(&self.inactive_services).map(|key| crate::convert::object_name(stack, key)).collect()
     }
 
     /// Returns the warnings for the author of the files.

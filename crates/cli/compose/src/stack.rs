@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 pub use engine_json::ObjectKind;
 pub use engine_json::equivalence::IMAGE_LABEL;
-use engine_json::{ConfigReference, FileTarget, NetworkCreate, SecretReference, ServiceSpec};
+use engine_json::{ConfigReference, FileTarget, NetworkCreate, SecretReference, ServiceSpec, VariableFacts};
 
 use crate::build::Build;
 use crate::location::{Location, Problem};
@@ -50,6 +50,9 @@ pub struct Stack {
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: BTreeSet<(String, String)>,
+    pub variables: VariableFacts,
+    /// The secrets whose files are missing, and whose data is therefore empty, each with the error of reading it.
+    pub missing_secrets: BTreeMap<String, String>,
 }
 
 /// A network of a stack.

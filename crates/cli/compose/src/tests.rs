@@ -280,6 +280,19 @@ fn unknown_volume_options_cause_a_warning() {
 }
 
 #[test]
+fn missing_file_is_left_to_the_cluster_only_for_a_secret_of_the_project() {
+    let convert = |kind: &str, path: &str| {
+        let file = format!("services: {{a: {{image: x, {kind}: [k]}}}}\n{kind}: {{k: {{file: {path}}}}}");
+        crate::fixture::stack(&[("compose.yaml", &file)])
+    };
+
+    let missing = convert("secrets", "./key").unwrap().missing_secrets;
+
+    assert!(missing["s_k"].contains("cannot read /p/key"), "{missing:?}");
+    assert!(convert("configs", "./key").is_err() && convert("secrets", "../key").is_err());
+}
+
+#[test]
 fn ordinary_file_causes_no_warning() {
     let file = "
 services:

@@ -7,3 +7,4 @@ pub mod budget;
 pub mod env_file;
 pub mod interpolation;
 pub mod location;
+pub mod unset;

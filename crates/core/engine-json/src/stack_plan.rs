@@ -36,6 +36,9 @@ pub struct StackPlan {
     pub risks: Vec<ServiceRisk>,
     /// The effects that are never refused, then `risks` with the advice on them.
     pub notes: Vec<String>,
+    /// The warnings, notes and names of unresolved images that the previous deployment had too, including those of the
+    /// request and of its release. A deployment does not print them.
+    pub repeated: BTreeSet<String>,
     /// The archives of the client that the deployment needs, with their paths in the project.
     pub archives: BTreeMap<String, String>,
     /// If there are any, the client has them made first, and then asks for the plan again.
@@ -80,6 +83,8 @@ pub struct ClientQueries {
     pub adopted: BTreeMap<PathBuf, i64>,
     /// The archives whose entries are needed.
     pub files: BTreeSet<String>,
+    /// The compose files of earlier deployments that the request lacks, by their paths in the project.
+    pub compose_files: BTreeSet<String>,
 }
 
 /// What a deployment does with one object.

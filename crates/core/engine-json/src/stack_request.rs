@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     NetworkCreate, PathKind, PlanEffects, Platform, ProjectFile, ReleaseRequest, SecretKind, SecretSpec,
+    VariableFacts,
 };
 
 /// The body of `POST /drover/stacks/{name}/plan` and of `POST /drover/stacks/{name}/deploy`.
@@ -23,10 +24,18 @@ pub struct StackRequest {
     pub definitions: BTreeMap<String, String>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: BTreeSet<(String, String)>,
+    pub variables: VariableFacts,
+    /// The secrets whose files the client lacks, each with the error to report if the cluster has no value either.
+    pub missing_secrets: BTreeMap<String, String>,
+    /// The lines that the client prints about the files.
+    pub warnings: Vec<String>,
     pub images: StackImages,
     pub project: ProjectFacts,
     /// Absent if the files belong to no project, as on standard input.
     pub origin: Option<ProjectOrigin>,
+    /// The answers to [`crate::ClientQueries::compose_files`]: the services of each file, or none if it may concern all.
+    /// Null if the checkout lacks the file, or the request has it by another path.
+    pub omitted_files: BTreeMap<String, Option<BTreeSet<String>>>,
     /// The services without `restart`, `deploy`, ports and routes. New ones stay stopped after an exit with 0.
     pub plain_services: BTreeSet<String>,
     /// Whether all objects that the files do not define are removed. If absent, only the services that the same files

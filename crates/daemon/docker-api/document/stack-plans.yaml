@@ -83,6 +83,10 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
+        Variables: {type: object, description: 'The `EnvFiles` that had variables, and the `Unset` ones, each with its `Service`, `Field`, `Name`, `Effect` and `Location`.'}
+        MissingSecrets: {type: object, additionalProperties: {type: string}, description: 'The secrets that keep their stored value, each with the error to report if there is none.'}
+        Warnings: {type: array, items: {type: string}, description: The lines that the client prints about the files.}
+        OmittedFiles: {type: object, description: 'The services of each compose file that the plan asks for; null if the checkout lacks the file.'}
         Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide. Unless `ForcesBuilds` is set, the plan may skip the builds of `Pullable` names, and those that another `Checkout` has made of the same `Sources`. `LfsPointers` lists the pointers of Git LFS in the context of each build.'}
         Project: {type: object, description: 'The bind mounts, what the client has at their sources, the archives that it has made of them, and the `LfsPointers` in these.'}
         Origin: {type: object, nullable: true, description: 'The Git remote or directory of the `Project`, the paths of the compose `Files` in it, and the `InactiveServices` of other profiles.'}
@@ -109,6 +113,7 @@ components:
         Schedules: {type: array, items: {type: string}, description: The next runs of new and changed schedules.}
         Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
         Notes: {type: array, items: {type: string}, description: 'The effects that are never refused, then the risks.'}
+        Repeated: {type: array, items: {type: string}, description: The warnings and notes that the previous deployment had too.}
         Archives: {type: object, additionalProperties: {type: string}, description: 'The archives that the deployment needs, with their paths in the project.'}
         Adoptions: {type: array, items: {type: object}, description: 'Each `Path` of a node that has to be copied into a `Volume` first.'}
         Running: {$ref: '#/components/schemas/Release'}

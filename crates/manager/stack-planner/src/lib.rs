@@ -16,6 +16,7 @@ mod lfs_pointers;
 mod middleware_order;
 mod mounts;
 mod networks;
+mod notes;
 mod observations;
 mod origin;
 mod plan;
@@ -29,6 +30,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod unset_variables;
 mod unused_objects;
 mod unwritten_volumes;
 

@@ -1,6 +1,7 @@
-//! The services that a deployment removes, and what it records for the next one.
+//! The services that a deployment removes, the files that it omits, and what it records for the next one.
 
-use model::{DeploymentRecord, StackBuild, StackOrigin};
+use image_reference::Digest;
+use model::{DeploymentRecord, Risk, RiskFinding, StackBuild, StackInput, StackOrigin};
 
 use crate::planner::Planner;
 
@@ -35,14 +36,41 @@ impl Planner<'_> {
         names
     }
 
+    /// Returns the risk of a service that changes or is removed, if the checkout has one of its files that the request lacks.
+    pub(crate) fn omitted_file_risk(&mut self, service: &str) -> Option<RiskFinding> {
+        let (request, record) = (self.request, self.view.stack_record(self.stack)?);
+        let files = &request.origin.as_ref()?.files;
+        let mut origins = record.deployments.origins.iter();
+        let earlier = origins.find(|origin| origin.services.iter().any(|name| name == service))?;
+        let mut omitted = Vec::new();
+        for file in earlier.files.iter().filter(|file| !files.contains(file)) {
+            match request.omitted_files.get(file) {
+                Some(Some(names)) if names.is_empty() || names.contains(service) => {
+                    omitted.push(file.as_str())
+                }
+                Some(_) => {}
+                None => _ = self.queries.client.compose_files.insert(file.clone()),
+            }
+        }
+        if omitted.is_empty() {
+            return None;
+        }
+        let text = format!("it was deployed with {}, and would change without it", omitted.join(" and "));
+        let remedy = format!("name the files of that deployment: `-c {}`", earlier.files.join(" -c "));
+        Some(RiskFinding::new(Risk::OmittedFile, text, remedy))
+    }
+
+    fn service_names(&self) -> Vec<String> {
+        self.request.release.services.iter().map(|it| it.spec.name.clone()).collect()
+    }
+
     fn origin(&self) -> Option<StackOrigin> {
-        let origin = self.request.origin.as_ref()?;
-        let services = self.request.release.services.iter().map(|it| it.spec.name.clone()).collect();
+        let (origin, services) = (self.request.origin.as_ref()?, self.service_names());
         Some(StackOrigin { project: origin.project.clone(), files: origin.files.clone(), services })
     }
 
     /// Returns what the release adds to the record of the stack.
-    pub(crate) fn deployment_record(&self) -> DeploymentRecord {
+    pub(crate) fn deployment_record(&self, notes: Vec<u64>) -> DeploymentRecord {
         let images = &self.request.images;
         let builds = images.built.iter().filter_map(|(name, built)| {
             Some(StackBuild {
@@ -52,10 +80,22 @@ impl Planner<'_> {
                 checkout: images.checkout.clone(),
             })
         });
+        let input = StackInput {
+            services: self.service_names(),
+            env_files: self.request.variables.env_files.iter().cloned().collect(),
+            unset_variables: self.unset_variable_digests(),
+            notes,
+        };
         DeploymentRecord {
             origins: Vec::from_iter(self.origin()),
             builds: builds.collect(),
-            inputs: Vec::new(),
+            inputs: vec![input],
         }
     }
+}
+
+/// Returns the digest of a text for a [`StackInput`].
+pub(crate) fn digest(text: &str) -> u64 {
+    let digest = Digest::of(text.as_bytes());
+    digest.as_bytes().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }

@@ -92,13 +92,8 @@ impl Planner<'_> {
         }
         let files = self.project_files(&mut changes, &removed);
         self.add_running_archives();
-        for change in &mut changes {
-            let written = change.spec.clone();
-            self.pin_images(change);
-            self.label_image_volumes(change);
-            services::finish(change, &written);
-        }
-        self.confirm_reuse(&changes);
+        self.finish_specs(&mut changes);
+        let checkout_risks = self.checkout_risks(&changes, &removed);
         self.check_progress()?;
         let unwritten = self.unwritten_volumes(&changes);
         dry_run.assume_empty(&unwritten);
@@ -116,7 +111,8 @@ impl Planner<'_> {
         deployment.risks.extend(changes.iter().filter_map(|change| self.lfs_risk(change)));
         let facts = RiskFacts { deployment: Some(Arc::new(deployment)), ..RiskFacts::default() };
         let mut trial = try_services(dry_run.clone(), &changes, &order, &facts);
-        let assessment = control::assess(&initial, &removed, &trial.writes, &trial.view);
+        let mut assessment = control::assess(&initial, &removed, &trial.writes, &trial.view);
+        assessment.risks.splice(0..0, checkout_risks);
         let records = self.decide_on_risks(assessment, &changes, &unwritten);
         self.check_progress()?;
         for change in &mut changes {
@@ -140,7 +136,8 @@ impl Planner<'_> {
         self.describe_orphans(&orphans);
         let mut steps: Vec<_> = removed.into_iter().map(ReleaseStep::remove).collect();
         steps.extend(order.iter().filter_map(|index| self.release_step(&changes[*index], &records.reports)));
-        trial.writes.truncate(changes.iter().filter(|change| change.is_written()).count());
+        let unchanged = trial.writes.split_off(changes.iter().filter(|change| change.is_written()).count());
+        let notes = self.mark_repeated(&trial.writes, &unchanged);
         Some(Plan {
             output: StackPlan::default(),
             view: trial.view,
@@ -152,8 +149,19 @@ impl Planner<'_> {
             abandoned_paths: records.reports.into_values().flat_map(|report| report.abandoned).collect(),
             orphans,
             versioned_secrets: self.versioned_secrets(),
-            record: self.deployment_record(),
+            record: self.deployment_record(notes),
         })
+    }
+
+    /// Gives the services their images, and finds their differences.
+    fn finish_specs(&mut self, changes: &mut [ServiceChange<'_>]) {
+        for change in changes.iter_mut() {
+            let written = change.spec.clone();
+            self.pin_images(change);
+            self.label_image_volumes(change);
+            services::finish(change, &written);
+        }
+        self.confirm_reuse(changes);
     }
 
     fn check_progress(&self) -> Option<()> {

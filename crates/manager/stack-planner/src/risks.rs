@@ -24,6 +24,29 @@ impl Planner<'_> {
         self.request.accept_risks.iter().filter_map(|name| name.parse().ok()).collect()
     }
 
+    /// Returns the risks of what the checkout lacks. Only a plan can see them, so that their acceptance is not stored.
+    pub(crate) fn checkout_risks(
+        &mut self,
+        changes: &[ServiceChange<'_>],
+        removed: &[String],
+    ) -> Vec<ServiceRisk> {
+        let mut found = Vec::new();
+        for name in removed {
+            found.extend(self.omitted_file_risk(name).map(|finding| (name, finding)));
+        }
+        for change in changes {
+            let mut findings = self.unset_variable_risks(change);
+            if !change.differences.is_empty() {
+                findings.extend(self.omitted_file_risk(&change.spec.name));
+            }
+            findings.retain(|finding| !Risk::accepted_in(&change.spec.labels).contains(&finding.risk));
+            found.extend(findings.into_iter().map(|finding| (&change.spec.name, finding)));
+        }
+        let flagged = self.accepted_risks();
+        found.retain(|(_, finding)| !flagged.contains(&finding.risk));
+        found.iter().map(|(name, finding)| ServiceRisk::new(name, finding)).collect()
+    }
+
     /// Stores the flags with which several replicas get files on each node. The acceptance changes what is
     /// planned, so it does not depend on a reported risk.
     pub(crate) fn accept_copies(&self, spec: &mut ServiceSpec) {

@@ -1,10 +1,10 @@
 //! Versions of secrets and configs: they are immutable, so that changed content creates a new version, which services
 //! then refer to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::equivalence::keep_import_labels;
-use engine_json::{ServiceSpec, StackObject};
+use engine_json::{ObjectKind, ServiceSpec, StackObject};
 use image_reference::Digest;
 use model::{Meta, Secret, SecretId, SecretKind, SecretSpec};
 
@@ -37,7 +37,7 @@ impl SecretVersions {
     }
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
     /// Finds an existing version with the same content for each secret and config, or adds a new one.
     pub(crate) fn secret_versions(&mut self) -> SecretVersions {
         let (request, mut versions) = (self.request, SecretVersions::default());
@@ -45,6 +45,11 @@ impl Planner<'_> {
         {
             for StackObject { name, spec } in wanted {
                 let chosen = match spec.clone().map(SecretSpec::try_from) {
+                    Some(Ok(spec))
+                        if kind == SecretKind::Secret && request.missing_secrets.contains_key(name) =>
+                    {
+                        self.keep_stored_value(name, spec)
+                    }
                     Some(Ok(spec)) => self.choose_version(kind, spec),
                     Some(Err(error)) => {
                         self.refuse(kind.into(), name, &format!("{kind} {name}: {error}"));
@@ -71,10 +76,34 @@ impl Planner<'_> {
         secret.map(|secret| Secret::clone(secret))
     }
 
+    /// Gives a secret whose file is missing the value that runs, which after a rollback is not the newest one.
+    fn keep_stored_value(&mut self, name: &str, spec: SecretSpec) -> Option<Secret> {
+        let mut running = BTreeSet::new();
+        for ServiceSpec { task_template, labels, .. } in self.current.services.iter().map(|it| &it.spec) {
+            let references = task_template.container_spec.iter().flat_map(|container| &container.secrets);
+            running.extend(references.map(|reference| reference.secret_name.as_str()));
+            running.extend(route::certificate_secret_names(labels));
+        }
+        let versions = self.versions(SecretKind::Secret, name).into_iter();
+        let Some(stored) =
+            versions.max_by_key(|it| (running.contains(it.spec.name.as_str()), it.meta.created_at))
+        else {
+            self.output.refusals.extend(self.request.missing_secrets.get(name).cloned());
+            return None;
+        };
+        let text = format!("secret {name} keeps its stored value, since its file is missing");
+        self.warn(ObjectKind::Secret, name, &text);
+        self.choose_version(SecretKind::Secret, SecretSpec { data: stored.spec.data.clone(), ..spec })
+    }
+
+    fn versions(&self, kind: SecretKind, name: &str) -> Vec<&'a Secret> {
+        let own = self.view.secrets().filter(|it| it.kind == kind && belongs_to(self.stack, &it.spec.labels));
+        own.filter(|it| it.spec.name == name || first_name(it) == name).map(|it| &**it).collect()
+    }
+
     fn choose_version(&mut self, kind: SecretKind, mut spec: SecretSpec) -> Option<Secret> {
         let name = spec.name.clone();
-        let own = self.view.secrets().filter(|it| it.kind == kind && belongs_to(self.stack, &it.spec.labels));
-        let versions: Vec<_> = own.filter(|it| it.spec.name == name || first_name(it) == name).collect();
+        let versions = self.versions(kind, &name);
         let same =
             versions.iter().filter(|it| it.spec.data == spec.data && it.spec.is_template == spec.is_template);
         if let Some(secret) = same.max_by_key(|it| it.meta.created_at) {

@@ -1,6 +1,7 @@
 //! Plans and their commits on a real manager, whose tasks never start.
 
 mod defaults;
+mod inputs;
 mod mounts;
 mod objects;
 mod properties;

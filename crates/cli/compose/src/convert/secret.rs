@@ -1,12 +1,12 @@
 //! Conversion of secrets and configs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use engine_json::SecretKind;
 
 use super::{Namespace, is_external, validation};
-use crate::host::{HostEnvironment, read};
+use crate::host::{HostEnvironment, is_missing, read};
 use crate::location::{Diagnostics, Problem};
 use crate::project::Project;
 use crate::secret_content::SecretContent;
@@ -55,7 +55,7 @@ pub(super) fn file_references(
     Ok(references)
 }
 
-/// Returns the secrets or configs that any service uses.
+/// Returns the secrets or configs that any service uses, and the errors of the secrets whose files are missing.
 pub(super) fn all(
     secret_kind: SecretKind,
     used_names: &BTreeSet<&str>,
@@ -63,10 +63,10 @@ pub(super) fn all(
     project: &Project,
     host: &dyn HostEnvironment,
     diagnostics: &mut Diagnostics,
-) -> Vec<Secret> {
+) -> (Vec<Secret>, BTreeMap<String, String>) {
     let kind = &format!("{secret_kind}s");
     let definitions = namespace.project.get(kind).and_then(Node::fields);
-    let mut secrets = Vec::new();
+    let (mut secrets, mut missing) = (Vec::new(), BTreeMap::new());
     for (key, entry) in definitions.into_iter().flatten() {
         let name = namespace.name_of(kind, key);
         if !used_names.contains(name.as_str()) {
@@ -76,19 +76,39 @@ pub(super) fn all(
             secrets.push(Secret { name, content: None });
             continue;
         }
-        let Some(data) = diagnostics.record_error(data(kind, key, &entry.node, project, host)) else {
-            continue;
+        let data = match data(kind, key, &entry.node, project, host) {
+            Ok(data) => data,
+            // The cluster may have its value.
+            Err(error) if secret_kind == SecretKind::Secret && lacks_file(&entry.node, project, host) => {
+                missing.insert(name.clone(), error.to_string());
+                Vec::new()
+            }
+            Err(error) => {
+                diagnostics.errors.push(error);
+                continue;
+            }
         };
         let content = SecretContent {
             data,
             labels: namespace.labeled(entry.node.labels_of("labels")),
             template_driver: entry.node.text_of("template_driver"),
         };
-        let verdict = validation::secret(secret_kind, &name, &content);
-        diagnostics.record_error(verdict.map_err(|invalid| entry.at.problem(invalid.0)));
+        if !missing.contains_key(&name) {
+            let verdict = validation::secret(secret_kind, &name, &content);
+            diagnostics.record_error(verdict.map_err(|invalid| entry.at.problem(invalid.0)));
+        }
         secrets.push(Secret { name, content: Some(content) });
     }
-    secrets
+    (secrets, missing)
+}
+
+/// Returns `true` if the only source of a definition is a file of the project that does not exist.
+fn lacks_file(node: &Node, project: &Project, host: &dyn HostEnvironment) -> bool {
+    let [Some(file), None, None] = ["file", "content", "environment"].map(|key| node.get(key)) else {
+        return false;
+    };
+    let path = Path::new(file.as_text().unwrap_or_default());
+    project.boundary.check(path, &file.at).is_ok() && is_missing(host, path)
 }
 
 fn data(

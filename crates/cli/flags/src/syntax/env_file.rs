@@ -85,6 +85,7 @@ pub fn extend(
             let variables = Interpolation::new(&lookup_with_file, budget);
             let value = value.map(|value| evaluate(value, &variables, &at, diagnostics)).transpose()?;
             if let Some((literal, value)) = literal.zip(value.as_deref()).filter(|(a, b)| a != b) {
+                diagnostics.unset.record_assignment(&at, &name, value);
                 diagnostics
                     .interpreted_variables
                     .insert((format!("{name}={literal}"), format!("{name}={value}")));

@@ -5,6 +5,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use engine_json::UnsetEffect;
+
 use crate::syntax::budget::Budget;
 use crate::syntax::location::{Diagnostics, Location, Problem};
 
@@ -140,6 +142,9 @@ impl Reader<'_> {
             return Err(self.at.problem(format!("variables are nested more than {DEPTH_MAX} levels deep")));
         }
         self.rest = &operator[1..];
+        if depth.is_used {
+            self.diagnostics.unset.record_use(self.at, name, value.as_deref(), UnsetEffect::Default);
+        }
         // An operand that is not used is parsed, but its variables may be unset.
         let uses_operand = depth.is_used && is_set == (sign == b'+');
         let mut operand = String::new();
@@ -162,6 +167,9 @@ impl Reader<'_> {
     /// Returns the value of a variable without a default. Records a warning if it is unset.
     fn value_without_default(&mut self, name: &str, depth: Nesting) -> String {
         let value = self.variables.get(name);
+        if depth.is_used {
+            self.diagnostics.unset.record_use(self.at, name, value.as_deref(), UnsetEffect::Blank);
+        }
         if value.is_none() && depth.is_used && self.variables.unset.borrow_mut().insert(name.to_owned()) {
             self.diagnostics.warn(self.at.problem(format!(
                 "the variable {name} is not set: an empty string replaces it; write $$ for a dollar"

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::syntax::unset::UnsetReferences;
+
 /// A position in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Location {
@@ -68,6 +70,7 @@ pub struct Diagnostics {
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
+    pub unset: UnsetReferences,
     /// The keys that are written with the prefix of extensions, which is removed for merging.
     pub prefixed_keys: std::collections::BTreeMap<Location, String>,
 }

@@ -5,7 +5,7 @@ use clap::Args;
 use client::Context;
 use compose::{BuildMode, LoadRequest};
 
-use super::files::{ComposeFileOptions, convert};
+use super::files::{ComposeFileOptions, convert, warn};
 
 /// The name under which a stack without a name is validated.
 const STACK_NAME: &str = "stack";
@@ -30,8 +30,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let request =
         LoadRequest { keeps_variables: arguments.skip_interpolation, builds: BuildMode::Show, ..request };
     let project = arguments.files.project(context, &request, &host)?;
-    if !arguments.skip_interpolation {
-        convert(context, &project, arguments.stack.as_deref().unwrap_or(STACK_NAME), &host)?;
+    if arguments.skip_interpolation {
+        warn(context, project.warnings());
+    } else {
+        let stack = convert(context, &project, arguments.stack.as_deref().unwrap_or(STACK_NAME), &host)?;
+        warn(context, &stack.warnings);
     }
     Ok(context.console.write(&project.to_yaml())?)
 }

@@ -15,7 +15,7 @@ use format::escape;
 use http::StatusCode;
 
 use super::options::DeployOptions;
-use super::planning::{Planning, print_changes};
+use super::planning::{Planning, print_changes, print_new};
 use super::wait::{self, ReleaseWait};
 use super::{git, progress, release};
 use crate::service::converge::until_interrupted;
@@ -107,7 +107,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         follow(context, &arguments, &deployment, began).await
     })
     .await;
-    deployment.plan.notes.iter().for_each(|line| context.console.write_error_line(line));
+    print_new(context, &deployment.plan.notes, &deployment.plan.repeated);
     result
 }
 
@@ -192,8 +192,8 @@ async fn follow(
     print_objects(context, written)?;
     let mut wait = ReleaseWait::of_deployment(stack, arguments.quiet);
     wait.report_writes(context, release)?;
-    for line in release.services.iter().flat_map(|service| &service.warnings).chain(warnings) {
-        context.console.write_error_line(line);
+    for lines in release.services.iter().map(|service| &service.warnings).chain([warnings]) {
+        print_new(context, lines, &deployment.plan.repeated);
     }
     print_objects(context, pruned)?;
     if !arguments.is_detached() {

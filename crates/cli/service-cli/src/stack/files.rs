@@ -98,7 +98,7 @@ impl ComposeFileOptions {
         Ok(LoadRequest { name: Some(name.to_owned()), stack_variables, ..request })
     }
 
-    /// Loads the project, and prints its warnings.
+    /// Loads the project.
     pub(super) fn project(
         &self,
         context: &mut Context,
@@ -111,9 +111,7 @@ impl ComposeFileOptions {
             let names: Vec<_> = request.files.iter().map(|file| file.display().to_string()).collect();
             context.console.write_error_line(&format::escape::line(&format!("Reading {}", names.join(", "))));
         }
-        let project = load(request, host)?;
-        warn(context, project.warnings());
-        Ok(project)
+        Ok(load(request, host)?)
     }
 
     /// Loads the project as the stack `name`, or as the one that the project names.
@@ -148,22 +146,26 @@ fn own_name(request: &LoadRequest, host: &LocalHost) -> Result<String> {
     bail!("the stack needs a name: add it to the command, or as `name:` to the compose file")
 }
 
-/// Converts a project to the stack `name`, and prints the warnings of the conversion.
+/// Converts a project to the stack `name`, which gets all warnings. They are printed only if they may explain an error.
 pub(super) fn convert(
     context: &mut Context,
     project: &Project,
     name: &str,
     host: &dyn HostEnvironment,
 ) -> Result<Stack> {
-    let stack = project.stack(name, host)?;
-    warn(context, &stack.warnings);
+    let mut stack = project.stack(name, host).inspect_err(|_| warn(context, project.warnings()))?;
+    stack.warnings.splice(0..0, project.warnings().iter().cloned());
     Ok(stack)
 }
 
 pub(super) fn warn(context: &mut Context, warnings: &[Problem]) {
     for warning in warnings {
-        context.console.write_error_line(&format!("warning: {warning}"));
+        context.console.write_error_line(&warning_line(warning));
     }
+}
+
+pub(super) fn warning_line(warning: &Problem) -> String {
+    format!("warning: {warning}")
 }
 
 /// The local file system and environment, with standard input as a file.

@@ -1,5 +1,6 @@
 //! The flags that `stack deploy` and `stack plan` share, and the request that follows from them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -13,7 +14,7 @@ use engine_json::{
     StackImages, StackObject, StackRequest,
 };
 
-use super::files::ComposeFileOptions;
+use super::files::{ComposeFileOptions, warning_line};
 use super::sources;
 use super::upload::Upload;
 use crate::risk::RiskOptions;
@@ -63,7 +64,7 @@ fn resolve_image_parser() -> impl TypedValueParser<Value = ResolveImage> {
 }
 
 impl DeployOptions {
-    /// Loads the compose files, and prints their warnings.
+    /// Loads the compose files.
     pub(super) async fn load(&self, context: &mut Context) -> Result<(Stack, Option<ProjectOrigin>)> {
         let name = self.stack.as_deref();
         if let Some(upload) = &self.upload {
@@ -112,6 +113,9 @@ impl DeployOptions {
             configs: stack.configs.iter().map(secret).collect(),
             definitions: definitions.collect(),
             interpreted_variables: stack.interpreted_variables.clone(),
+            variables: stack.variables.clone(),
+            missing_secrets: stack.missing_secrets.clone(),
+            warnings: stack.warnings.iter().map(warning_line).collect(),
             images: StackImages {
                 resolve: self.resolve_image,
                 buildable: stack.buildable_images.clone(),
@@ -123,6 +127,7 @@ impl DeployOptions {
             },
             project: ProjectFacts { replaces_volumes: self.adopt, ..project_facts(&stack.project_mounts) },
             origin,
+            omitted_files: BTreeMap::new(),
             plain_services: stack.plain_services.clone(),
             prune: self.prune,
             accept_risks: self.risks.accept_risk.iter().map(ToString::to_string).collect(),

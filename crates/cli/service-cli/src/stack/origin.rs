@@ -1,5 +1,6 @@
 //! The project that compose files belong to, and the files of the last deployment of a stack.
 
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
@@ -8,6 +9,7 @@ use compose::{LoadRequest, Stack};
 use engine_json::{ProjectOrigin, StackProject};
 use format::escape;
 
+use super::files::LocalHost;
 use super::git;
 
 /// Returns the origin of the files of a request, or `None` if one of them is a stream.
@@ -31,6 +33,24 @@ pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Result<Opt
             .collect(),
         inactive_services: stack.inactive_services.clone(),
     }))
+}
+
+/// Returns the answer for [`engine_json::StackRequest::omitted_files`].
+pub(super) async fn services_of_omitted_file(stack: &Stack, file: &str) -> Result<Option<BTreeSet<String>>> {
+    let (dir, current_dir) = (stack.project_mounts.dir.canonicalize()?, std::env::current_dir()?);
+    let outer_dir = if dir.starts_with(&current_dir) { current_dir } else { dir.clone() };
+    let root = git::work_tree(&dir).await?.unwrap_or(outer_dir);
+    let Some(files) = find(&[file.to_owned()], &root, &dir) else { return Ok(None) };
+    let path = dir.join(&files[0]).canonicalize()?;
+    if stack.project_mounts.compose_files.iter().any(|named| named.canonicalize().is_ok_and(|it| it == path))
+    {
+        return Ok(None);
+    }
+    let request =
+        LoadRequest { files, dir, root: Some(root), keeps_variables: true, ..LoadRequest::default() };
+    // A file that cannot be loaded alone may concern all services.
+    let project = compose::load(&request, &LocalHost::default());
+    Ok(Some(project.map(|project| project.service_names(&stack.name)).unwrap_or_default()))
 }
 
 /// Returns the host and the path of a Git remote, which are the same for all protocols and credentials.

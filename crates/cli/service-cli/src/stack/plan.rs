@@ -1,5 +1,7 @@
 //! `stack plan`
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use build_cli::TagMode;
 use clap::Args;
@@ -31,11 +33,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let is_for_scripts = arguments.json || arguments.format.is_some();
     let options = &arguments.options;
     let mut planning = Planning::load(context, options).await?;
+    // Unlike a deployment, a plan shows all warnings that apply.
+    planning.warn_of_files(context, &BTreeSet::new());
     planning
         .build(context, options.build_node.as_deref(), options.build_log(is_for_scripts), TagMode::Keep)
         .await?;
     let mut plan =
         planning.fetch(context, Route::new(planning.path("plan")).with_flag("forecast", true)).await?;
+    plan.repeated.clear();
     planning.report(context, &plan)?;
     for reason in &plan.missing_builds {
         context.console.write_error_line(&format!("The deployment would be refused: {reason}"));

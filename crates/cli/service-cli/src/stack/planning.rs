@@ -1,6 +1,6 @@
 //! Gets the plan of a stack from a manager, and answers its queries about images and files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
@@ -10,9 +10,10 @@ use compose::{Build, Stack};
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
 use image_reference::Digest;
 
-use super::git;
+use super::files::warning_line;
 use super::options::DeployOptions;
 use super::sources::Archives;
+use super::{git, origin};
 use crate::service::converge::poll;
 use crate::service::image::{UnresolvedImage, query_registry};
 
@@ -128,7 +129,10 @@ impl Planning {
                 }
                 result => result?,
             };
-            let Some(queries) = &plan.queries else { return Ok(plan) };
+            let Some(queries) = &plan.queries else {
+                self.warn_of_files(context, &plan.repeated);
+                return Ok(plan);
+            };
             self.answer(context, queries).await?;
         }
     }
@@ -147,24 +151,41 @@ impl Planning {
             self.request.project.sources.push(self.archives.pack(context, query, queries).await);
         }
         self.request.project.lfs_pointers.clone_from(&self.archives.lfs_pointers);
+        for file in &queries.compose_files {
+            let services = origin::services_of_omitted_file(&self.stack, file).await?;
+            self.request.omitted_files.insert(file.clone(), services);
+        }
         for archive in &queries.files {
             self.request.project.files.insert(archive.clone(), self.archives.files(archive));
         }
         Ok(())
     }
 
-    /// Prints the warnings of a plan, and fails if it is refused.
+    /// Prints the warnings about the files, except for the repeated ones. Later calls print none.
+    pub(super) fn warn_of_files(&mut self, context: &mut Context, repeated: &BTreeSet<String>) {
+        let lines = Vec::from_iter(self.stack.warnings.drain(..).map(|warning| warning_line(&warning)));
+        print_new(context, &lines, repeated);
+    }
+
+    /// Prints the new warnings of a plan, and fails if it is refused.
     pub(super) fn report(&self, context: &mut Context, plan: &StackPlan) -> Result<()> {
-        plan.warnings.iter().for_each(|line| context.console.write_error_line(line));
+        print_new(context, &plan.warnings, &plan.repeated);
         for (name, kept) in &plan.unresolved_images {
             match (self.unresolved.get(name), kept) {
                 (Some(unresolved), Some(kept)) => unresolved.warn_of_kept_image(context, kept),
-                (Some(unresolved), None) => unresolved.warn(context),
-                (None, _) => {}
+                (Some(unresolved), None) if !plan.repeated.contains(name) => unresolved.warn(context),
+                (Some(_), None) | (None, _) => {}
             }
         }
         ensure!(plan.refusals.is_empty(), "{}", plan.refusals.join("\n"));
         Ok(())
+    }
+}
+
+/// Prints the warnings or notes that the previous deployment did not have.
+pub(super) fn print_new(context: &mut Context, lines: &[String], repeated: &BTreeSet<String>) {
+    for line in lines.iter().filter(|line| !repeated.contains(*line)) {
+        context.console.write_error_line(line);
     }
 }
 

@@ -11,7 +11,7 @@ use client::Context;
 use compose::{BuildMode, HostEnvironment, LoadRequest, Stack, load};
 
 use super::env;
-use super::files::{convert, warn};
+use super::files::convert;
 
 /// The name of the compose file among the files.
 const COMPOSE_FILE: &str = "compose.yaml";
@@ -31,7 +31,7 @@ impl Upload {
         decoded.collect::<Result<_>>().map(Self)
     }
 
-    /// Loads the project as the stack `name`, and prints its warnings.
+    /// Loads the project as the stack `name`.
     pub(super) async fn stack(&self, context: &mut Context, name: &str) -> Result<Stack> {
         let stack_variables = env::fetch(context, name).await?;
         // Unlike a file in a checkout, these were entered for this deployment.
@@ -48,7 +48,6 @@ impl Upload {
             ..LoadRequest::default()
         };
         let project = load(&request, self)?;
-        warn(context, project.warnings());
         let mut stack = convert(context, &project, name, self)?;
         // A deployment would read their sources from this computer.
         let mounts = std::mem::take(&mut stack.project_mounts.mounts);
