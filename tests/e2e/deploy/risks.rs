@@ -49,3 +49,39 @@ fn risk_is_refused_for_every_client_until_it_is_accepted() {
     drover.run("service rollback -d reverted").fails_with(&["risk two-writers"]);
     drover.run("service rollback -d --accept-risk two-writers reverted").success();
 }
+
+#[test]
+fn incomplete_checkout_changes_no_running_value() {
+    const BASE: &str = "
+services:
+  web: {image: x, scale: 0, pid: host, secrets: [key], environment: {PASSWORD: '${PASSWORD:-dev}'}}
+secrets: {key: {file: ./key}}";
+    let dir = tempfile::tempdir().unwrap();
+    let production = "services: {web: {environment: {MODE: production}}}";
+    for (name, text) in
+        [("compose.yaml", BASE), ("prod.yaml", production), ("key", "k"), (".env", "PASSWORD=a$b")]
+    {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    let lab = Lab::start_hiding("checkout-risks", 1, 0, &[dir.path()]);
+    let run_after = |edit: &str, command: &str| {
+        let line = format!("{edit}; drover stack {command} --resolve-image never shop 2>&1");
+        lab.workstation("m1", dir.path(), &line)
+    };
+    let deploy_after = |edit: &str, flags: &str| {
+        let line = format!("{edit}; drover stack deploy -d --resolve-image never {flags} shop");
+        lab.workstation("m1", dir.path(), &line)
+    };
+
+    deploy_after("true", "-c compose.yaml -c prod.yaml").fails_with(&["risk unset-variable", ".env:1:1"]);
+    run_after("echo PASSWORD=live >.env", "deploy -d -c compose.yaml -c prod.yaml")
+        .prints(&["`pid` has no effect"]);
+    deploy_after("true", "-c compose.yaml")
+        .fails_with(&["risk omitted-file", "-c compose.yaml -c prod.yaml"]);
+    deploy_after("rm .env key", "").fails_with(&["risk unset-variable", "has read .env"]);
+
+    let kept = run_after("export PASSWORD=live", "deploy -d").success();
+    assert!(kept.contains("shop_key keeps its stored value") && !kept.contains("`pid`"), "{kept}");
+    run_after("export PASSWORD=live", "plan").prints(&["keep   service shop_web", "`pid` has no effect"]);
+    deploy_after("export PASSWORD=live", "-c compose.yaml --accept-risk omitted-file").success();
+}

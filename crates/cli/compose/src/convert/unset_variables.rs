@@ -117,6 +117,14 @@ mod tests {
     use crate::fixture::stack;
 
     #[test]
+    fn references_of_one_value_are_limited() {
+        let names = Vec::from_iter((0..100).map(|number| format!("$X{number}")));
+        let file = format!("services: {{a: {{image: x, environment: {{A: {}}}}}}}", names.concat());
+
+        assert_eq!(stack(&[("compose.yaml", &file)]).unwrap().variables.unset.len(), 64);
+    }
+
+    #[test]
     fn unset_variables_are_traced_to_the_settings_that_use_them() {
         for (settings, env_file, expected) in [
             ("environment: {A: $X, B: $LEVEL}", "", "Env.A X Blank"),

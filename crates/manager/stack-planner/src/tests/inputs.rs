@@ -1,6 +1,7 @@
 //! Deployments from checkouts that lack a file or a variable, and the notes that deployments repeat.
 
 use engine_json::{ProjectOrigin, StackRequest, UnsetEffect, UnsetVariable};
+use model::StackInput;
 use serde_json::json;
 use test_manager::TestManager;
 
@@ -157,4 +158,16 @@ async fn warning_of_the_manager_is_repeated_too() {
 
     assert_eq!((first.warnings.len(), first.repeated.len()), (1, 0));
     assert_eq!(Vec::from_iter(second.repeated), first.warnings);
+}
+
+#[tokio::test]
+async fn record_has_a_limited_number_of_digests() {
+    let manager = TestManager::new().await;
+    let uses = Vec::from_iter((0..=StackInput::DIGESTS_MAX).map(|number| format!("A{number}:default")));
+
+    deploy(&manager, &StackRequest { warnings: uses.clone(), ..with_variables(&uses.join(" ")) }).await;
+
+    let view = manager.view();
+    let input = &view.stack_record("shop").unwrap().deployments.inputs[0];
+    assert_eq!([input.notes.len(), input.unset_variables.len()], [StackInput::DIGESTS_MAX; 2]);
 }
