@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{ADOPTED_ORIGIN, FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
+use engine_json::{FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
 
 /// The entries of a volume by their paths. A folder of the project needs at most one file that the project lacks.
 pub type VolumeFiles = BTreeMap<String, VolumeEntry>;
@@ -121,8 +121,8 @@ impl Comparison<'_> {
         }
         // Without Git, another copy of the project may merely lack its data.
         let origin = self.project.values().next().and_then(|file| file.origin.as_ref());
-        // An adopted checkout leaves out what it has not changed.
-        let origin = origin.filter(|origin| *origin != ADOPTED_ORIGIN);
+        // An adopted checkout has an origin also with Git.
+        let origin = origin.filter(|_| old.git_status != Some(GitStatus::Ignored));
         let is_deleted =
             old.git_status == Some(GitStatus::Tracked) || origin.is_some() && old.origin.as_ref() == origin;
         is_deleted.then_some(FileAction::Remove)

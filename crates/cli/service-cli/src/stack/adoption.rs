@@ -14,8 +14,7 @@ use super::git::FileStatuses;
 use super::planning::Planning;
 use super::volume_source::{has_database_files, is_local_sqlite};
 
-/// The bounds of the search for data, which each deployment on a node repeats. It begins at the top.
-const EXAMINED_ENTRIES_MAX: usize = 100_000;
+/// The size of the sample of files, from the top. Uploads may be millions.
 const REPORTED_FILES_MAX: usize = 1000;
 /// The names of untracked files that no application writes.
 const SETTINGS: [&str; 2] = [".git", ".env"];
@@ -43,8 +42,7 @@ pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
     let digest = project_archive::content_digest(root).map(|digest| digest.to_string());
     let (mut data, mut pending) =
         (LocalData { digest, ..LocalData::default() }, VecDeque::from([PathBuf::new()]));
-    for _ in 0..EXAMINED_ENTRIES_MAX {
-        let Some(relative) = pending.pop_front() else { break };
+    while let Some(relative) = pending.pop_front() {
         let (path, name) =
             (PathBuf::from_iter(root.join(&relative).components()), relative.to_string_lossy());
         let Ok(metadata) = (if name.is_empty() { path.metadata() } else { path.symlink_metadata() }) else {
@@ -57,9 +55,7 @@ pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
         } else if metadata.is_dir() {
             let names = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
             let names = names.filter(|it| SETTINGS.iter().all(|setting| it != *setting));
-            pending.extend(
-                names.take(EXAMINED_ENTRIES_MAX.saturating_sub(pending.len())).map(|it| relative.join(it)),
-            );
+            pending.extend(names.map(|it| relative.join(it)));
         } else if git.of(&name) != GitStatus::Tracked && data.files.len() < REPORTED_FILES_MAX {
             data.files.insert(name.into_owned(), nanoseconds(metadata.created().or(metadata.modified())));
         }

@@ -143,7 +143,7 @@ fn without_git_only_the_directory_that_has_delivered_a_file_deletes_it() {
         (Some("laptop"), Some("server"), "a=1 b=1", false),
         (Some("laptop"), None, "a=1 b=1", false),
         (None, None, "a=1 b=1", false),
-        (Some(ADOPTED_ORIGIN), Some(ADOPTED_ORIGIN), "a=1 b=1", false),
+        (Some(engine_json::ADOPTED_ORIGIN), Some(engine_json::ADOPTED_ORIGIN), "a=1 b=1", true),
     ] {
         let changes = compare(&from(last, "?a=1 ?b=1"), &from(next, "?a=1"), &volume(present));
 
