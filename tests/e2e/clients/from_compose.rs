@@ -1,6 +1,8 @@
-//! Follows `docs/start/from-compose.md`. `m1` is the old server, with dockerd 28, and `w1` gets the data.
+//! Follows `docs/start/from-compose.md`. `m1` is the server, with dockerd 28.
 
 use std::fs;
+
+use tempfile::TempDir;
 
 use super::project::Project;
 use crate::support::{Client, CommandOutput, Lab, eventually, image_archive, tests_dir, transcript};
@@ -14,40 +16,47 @@ const WEB: &str = "localhost:5000/shop
     init: true
     command: httpd -f -p 8000 -h /uploads";
 const SQL: &str = "psql -U postgres -v ON_ERROR_STOP=1 -Atc";
-const WARNING: &str = "volume shop_db starts empty, but Docker has data under that name on node m1";
+const WARNING: &str = "volume shop_search starts empty, but Docker has data under that name on node m1";
+const COMMIT: &str = "git -c user.name=test -c user.email=test@localhost commit -qam change";
+const COMPOSE: &str = "docker compose exec -T";
+/// The counterpart of [`COMPOSE`].
+const CLUSTER: &str = "in_cluster";
 
 #[test]
 fn project_moves_to_a_cluster_and_back_with_its_data() {
     let page = fs::read_to_string(tests_dir().join("../docs/start/from-compose.md")).unwrap();
-    let edited = code_blocks(&page, "yaml")
+    let file = code_blocks(&page, "yaml")
         .replace("registry.example.com/shop:1.4", WEB)
         .replace("postgres:17", "localhost:5000/postgres");
-    let original = edited.replace("uploads:/uploads", "./data:/uploads").replace("  uploads:\n", "");
-    let server = OldServer::start();
+    let server = Server::start(&file);
     let mut sections = page.split("\n## ").skip(1);
     let mut follow = |heading| server.follow(sections.next().unwrap().strip_prefix(heading).unwrap());
-    server.write_file(&original);
-    server.sh("install -d -m 700 -o 1234 data && docker compose up --detach").success();
-    server.query("docker compose exec -T", "CREATE TABLE notes (text text)");
-    server.add_data("docker compose exec -T", "before");
-    server.new_volume_beside_that_of_docker_gets_a_warning();
+    server.sh("docker compose up --detach").success();
+    server.query(COMPOSE, "CREATE TABLE notes (text text)");
+    server.add_data(COMPOSE, "before");
+    server.sh("touch data/uploads/deleted").success();
 
-    server.write_file(&edited);
-    follow("Prepare the file");
-    server.failed_copy_creates_no_volume();
-    server.deploy_too_early_and_start_again();
-    follow("Copy the data");
+    server.sh("drover stack deploy shop").fails_with(&["docker compose stop"]);
     follow("Deploy");
+    server.sh("in_cluster web rm /uploads/deleted").success();
+    server.add_data(CLUSTER, "cluster");
+    for (checkout, options) in [("workstation", ""), ("ci", "--depth 1")] {
+        server.deploy_from_a_clone(checkout, options);
+        server.assert_data(CLUSTER, "before\ncluster");
+    }
+    server.sh("git pull -q origin main && drover stack deploy shop").success();
+    server.assert_data(CLUSTER, "before\ncluster");
+    assert_eq!(server.sh("cat data/uploads/.list").success(), "before");
 
-    server.add_data("in_cluster", "cluster");
-    server.assert_data("in_cluster", "before\ncluster");
+    server.new_volume_beside_that_of_docker_gets_a_warning();
+    follow("Named volumes");
+    server.sh("drover volume export --node m1 shop_search | tar -t").prints(&["words"]);
+    server.host_path_is_adopted_for_good_by_a_release_that_fails();
 
     follow("Go back");
-    server.write_file(&original);
-    follow("Restore the data under Compose");
-
-    server.add_data("docker compose exec -T", "returned");
-    server.assert_data("docker compose exec -T", "before\ncluster\nreturned");
+    server.add_data(COMPOSE, "returned");
+    server.assert_data(COMPOSE, "before\ncluster\nreturned");
+    server.sh("drover stack plan shop").fails_with(&["abandoned-data", "drover stack deploy --adopt shop"]);
     assert_eq!(sections.next(), None);
 }
 
@@ -57,45 +66,65 @@ fn code_blocks(text: &str, language: &str) -> String {
     blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
-struct OldServer(Project);
+struct Server {
+    project: Project,
+    /// The server and the workstation have different files there.
+    checkouts: TempDir,
+}
 
-impl OldServer {
-    fn start() -> Self {
+impl Server {
+    /// Starts dockerd, and creates a checkout whose uploads have a tracked file.
+    fn start(file: &str) -> Self {
         let programs =
             std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/scripts/current-dockerd.sh runs this test");
-        let server = Self(Project::on(Lab::start("from-compose", 1, 1)));
-        let (lab, dockerd) = (&server.0.lab, tests_dir().join("e2e/swarm/swarm_import/dockerd.sh"));
+        let checkouts = tempfile::tempdir().unwrap();
+        let project = Project::on(Lab::start_hiding("from-compose", 1, 0, &[checkouts.path()]));
+        let server = Self { project, checkouts };
+        let (lab, dockerd) = (&server.project.lab, tests_dir().join("e2e/swarm/swarm_import/dockerd.sh"));
         lab.prepare_for_dockerd("m1");
         lab.sh("m1", &format!("PATH={programs}:$PATH {}", dockerd.display())).success();
         lab.run_lab("start", &["m1"]).success();
-        fs::create_dir(server.0.path("shop")).unwrap();
-        let worker = Client { lab, host: "w1", program: "drover" };
+        eventually("the manager has restarted", || lab.leader("m1"));
+        server.project.write("compose.yaml", file);
+        server.project.sh(&format!("mkdir {}/shop", server.checkouts.path().display())).success();
+        let (client, origin) = (Client { lab, host: "m1", program: "drover" }, server.origin());
         for (image, name) in IMAGES {
             let archive = image_archive(image);
             server
                 .sh(&format!("docker load -i {} && docker tag {image} {name}", archive.display()))
                 .success();
-            worker.load(image);
-            worker.run(&format!("tag {image} {name}")).success();
+            client.load(image);
+            client.run(&format!("tag {image} {name}")).success();
         }
+        let files = "cp ~/app/compose.yaml . && echo /data >.gitignore && install -d -m 700 -o 1234 data/uploads \
+                     && echo server >data/uploads/.version";
+        let repository = format!(
+            "git init -q -b main && git add -f . && {COMMIT} && git init -q --bare -b main {origin} \
+             && git remote add origin file://{origin} && git push -q origin main"
+        );
+        server.sh(&format!("{files} && {repository}")).success();
         server
     }
 
-    fn write_file(&self, text: &str) {
-        self.0.write("shop/compose.yaml", text);
+    fn origin(&self) -> String {
+        self.project.path("shop.git").display().to_string()
     }
 
-    /// Runs a shell command in the project. `in_cluster` is the counterpart of `docker compose exec -T`.
+    /// Runs a shell command in the checkout of the server.
     fn sh(&self, line: &str) -> CommandOutput {
         let in_cluster = r#"in_cluster() { name=shop_$1; shift; drover exec "$name.1" "$@"; }"#;
-        self.0.sh(&format!("cd shop; export DOCKER_HOST=unix:///run/docker.sock; {in_cluster}; {line}"))
+        let dir = self.checkouts.path().display();
+        self.project
+            .sh(&format!("cd {dir}/shop; export DOCKER_HOST=unix:///run/docker.sock; {in_cluster}; {line}"))
+    }
+
+    fn on_workstation(&self, line: &str) -> CommandOutput {
+        self.project.lab.workstation("m1", self.checkouts.path(), line)
     }
 
     fn follow(&self, section: &str) {
         for step in transcript::steps(&code_blocks(section, "console")) {
             let output = self.sh(&format!("({}) 2>&1", step.command)).success();
-            // The plan precedes the copy of the data.
-            assert!(step.command.contains("stack plan") || !output.contains("starts empty"), "{output}");
             for line in &step.output {
                 assert!(
                     transcript::occurs_in(line, &output),
@@ -104,6 +133,15 @@ impl OldServer {
                 );
             }
         }
+    }
+
+    fn deploy_from_a_clone(&self, name: &str, options: &str) {
+        let clone = format!("git clone -q {options} file://{} {name} && cd {name}", self.origin());
+        let edit = format!("echo {name} >data/uploads/.version && {COMMIT} && git push -q");
+
+        self.on_workstation(&format!("{clone} && {edit} && drover stack deploy shop")).success();
+
+        assert_eq!(self.sh("in_cluster web cat /uploads/.version").success(), name);
     }
 
     fn query(&self, exec: &str, statement: &str) -> String {
@@ -132,14 +170,15 @@ impl OldServer {
     }
 
     fn new_volume_beside_that_of_docker_gets_a_warning(&self) {
-        self.sh("docker volume create unused").success();
+        let search =
+            "docker run --name shop-search-1 -v shop_search:/index localhost:5000/shop touch /index/words";
+        self.sh(&format!("docker volume create unused && {search}")).success();
         let create = "service create --detach --replicas 0 --mount src=unused,dst=/a --name early";
         let on_cluster = |args: &str| self.sh(&format!("docker -H $DROVER_HOST {args} 2>&1")).success();
-        eventually("the manager has restarted", || self.0.lab.leader("m1"));
 
-        let created = on_cluster(&format!("{create} --mount src=shop_db,dst=/b drover/whoami"));
+        let created = on_cluster(&format!("{create} --mount src=shop_search,dst=/b drover/whoami"));
         let unmounted = on_cluster("service update --detach --mount-rm /b early");
-        let mounted = on_cluster("service update --detach --mount-add src=shop_db,dst=/b early");
+        let mounted = on_cluster("service update --detach --mount-add src=shop_search,dst=/b early");
         let unchanged = on_cluster("service update --detach --label-add a=b early");
 
         for (output, count) in [(created, 1), (unmounted, 0), (mounted, 1), (unchanged, 0)] {
@@ -149,22 +188,24 @@ impl OldServer {
         on_cluster("service rm early");
     }
 
-    fn failed_copy_creates_no_volume(&self) {
-        let copy = "docker cp misspelled:/uploads/. - | drover volume import --node w1 shop_uploads";
+    /// Each task of the first version adds a line to a log.
+    fn host_path_is_adopted_for_good_by_a_release_that_fails(&self) {
+        let deploy = |script: &str, is_shipped: bool| {
+            let mount =
+                format!("{{type: bind, source: ./log, target: /log, bind: {{x-ship: {is_shipped}}}}}");
+            let service = format!(
+                "{{image: localhost:5000/shop, init: true, restart: always, command: [sh, -c, '{script}'], volumes: [{mount}]}}"
+            );
+            format!(
+                "mkdir -p notes/log && cd notes && echo \"services: {{a: {service}}}\" >compose.yaml && drover stack deploy notes"
+            )
+        };
+        self.sh(&format!("cd .. && {}", deploy("echo start >>/log/a; exec sleep 999", false))).success();
 
-        self.sh(copy).fails_with(&["import volume shop_uploads"]);
+        self.on_workstation(&format!("({}) 2>&1 && exit 1; true", deploy("exit 1", true)))
+            .prints(&["no longer used"]);
 
-        self.0.lab.drover("w1", "volume inspect shop_uploads").fails_with(&["no such volume"]);
-    }
-
-    fn deploy_too_early_and_start_again(&self) {
-        // Only `w1` has the images.
-        self.sh("docker compose stop && drover node update --availability pause m1").success();
-
-        self.sh("drover stack deploy --detach=false shop 2>&1").prints(&[WARNING]);
-
-        self.sh("drover node update --availability active m1 && drover stack rm --detach=false shop")
-            .success();
-        self.0.lab.drover("w1", "volume rm shop_db shop_uploads").success();
+        self.project.wait_until("drover exec notes_a.1 cat /log/a | wc -l | grep -qv '^[01]$'");
+        assert_eq!(self.sh("cat ../notes/log/a").success(), "start");
     }
 }

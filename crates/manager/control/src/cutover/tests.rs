@@ -126,6 +126,33 @@ fn replica_starts_on_all_new_copies_or_after_the_deadline_on_all_originals() {
 }
 
 #[test]
+fn replica_returns_to_an_adopted_path_only_before_the_commit() {
+    let mut cluster = TestCluster::parse("node a | db x1 bind=/d stack=shop restart=none : 1→a running");
+    let planned = [engine_json::PlannedAdoption {
+        volume: "shop_d".into(),
+        node_id: node("a").to_string(),
+        path: "/d".into(),
+        is_file: false,
+    }];
+    let request = adoption::requests("shop", &planned).remove(0);
+    let mut attempt = CutoverAttempt { new_ids: [("shop_d".into(), copy("p"))].into(), ..attempt("a") };
+
+    let begin = restore_plan::begin(&cluster.view, &request, &attempt, NOW).unwrap();
+    apply(&mut cluster, begin);
+    let (mut crashed, stopped) = (cluster.clone(), placement(&cluster));
+    expire(&mut crashed);
+    let mut commit = restore_plan::commit(&cluster.view, &request, &mut attempt).unwrap();
+    adoption::complete(&cluster.view, &request, &mut commit, cluster.now);
+    apply(&mut cluster, commit);
+
+    assert_eq!([stopped, placement(&crashed), placement(&cluster)], ["pending", "a", "pending"]);
+    let specs = specs_after_adoption(&cluster.view, "shop", &planned);
+    assert_eq!(specs[0].task.container.mounts[0].location().unwrap(), "shop_d");
+    let elsewhere = parse("node a | node b | db x1 bind=/d stack=shop : 1→b running");
+    assert!(restore_plan::begin(&elsewhere, &request, &attempt, NOW).is_err());
+}
+
+#[test]
 fn replica_with_the_longest_grace_period_stops_before_the_others() {
     let bound = "bound data a:x=db.1 | bound log a:y=db.1";
     let mut cluster =

@@ -101,6 +101,32 @@ async fn edit_that_cannot_reach_a_former_host_path_is_refused() {
 }
 
 #[tokio::test]
+async fn data_at_the_source_on_another_computer_is_not_left_behind() {
+    let manager = TestManager::new().await;
+    let mut request = site("/srv", false, None);
+    request.project.data.insert("/srv/site".into(), engine_json::LocalData::default());
+
+    let refusal = plan_with(&manager, request, &["a"], &[]).await.err().unwrap();
+
+    assert!(
+        refusal.contains("abandoned-data") && refusal.contains("`drover stack deploy shop`"),
+        "{refusal}"
+    );
+}
+
+#[tokio::test]
+async fn shipped_host_path_is_adopted_without_a_risk() {
+    let manager = TestManager::new().await;
+    let first = plan_with(&manager, site("/srv", false, Some(false)), &["a"], &[]).await.unwrap();
+    commit(&manager, &first).await.unwrap();
+
+    let plan = plan_with(&manager, site("/home", false, Some(true)), &["a"], &[]).await.unwrap();
+
+    assert_eq!(Vec::from_iter(plan.output.adoptions.iter().map(|it| it.path.as_str())), ["/srv/site"]);
+    assert!(description(&plan).ends_with("with a copy of /srv/site on node a"));
+}
+
+#[tokio::test]
 async fn written_host_path_is_bound_to_the_only_node_with_files() {
     let manager = TestManager::new().await;
     let request = || site("/srv", false, Some(false));
