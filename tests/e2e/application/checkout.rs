@@ -44,6 +44,15 @@ impl Checkout {
 }
 
 impl Directory {
+    /// Saves the files of a version again, with the same content.
+    pub fn rewrite_files(&self, stack: &Stack, model: &Model) {
+        for (name, text) in files(stack, model) {
+            if let Some(text) = text {
+                fs::write(self.outer_path.join(name), text).unwrap();
+            }
+        }
+    }
+
     /// Runs an action while the checkout has the defect that causes a mistake.
     pub fn with_defect<T>(&self, mistake: Mistake, action: impl FnOnce() -> T) -> T {
         let (path, content) = match mistake {

@@ -39,6 +39,8 @@ pub struct Team<'a> {
     dir: Directory,
     /// The value that the team has given to `stack env`.
     stored_variable: Option<u32>,
+    /// Set while a writable mount has files from the server's checkout of which nobody has said that they are no data.
+    has_ambiguous_files: bool,
     /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
     backup: String,
     /// The steps and commands up to now.
@@ -61,6 +63,10 @@ impl<'a> Team<'a> {
             credentials: project.has_deploy_role.then(|| cluster.administer(&create_user).success()),
             dir: Directory::default(),
             stored_variable: None,
+            has_ambiguous_files: project.begins_on_server
+                && !project.has_git
+                && !project.has_deploy_role
+                && project.can_write_configuration(),
             backup: String::new(),
             transcript: Vec::new(),
         }
@@ -74,6 +80,13 @@ impl<'a> Team<'a> {
         if let Step::BadRelease(defect, recovery, fault) = step {
             let bad = before.with_defect(defect).expect("the model has accepted the step");
             self.release_bad_version(&bad, defect, recovery, fault)?;
+        }
+        if self.has_ambiguous_files && model.checkout != before.checkout {
+            // Without Git, no orchestrator knows whether another computer may replace a file that the server had before the
+            // stack: it may be the data of production. An edit in the server's checkout shows that it is code.
+            self.dir.rewrite_files(self.stack, before);
+            self.run(User::Developer, &self.deploy_command(""))?;
+            self.has_ambiguous_files = false;
         }
         if step.edits().contains(&Edit::ImportVariables) {
             self.run(User::Administrator, &format!("drover stack env import {}", self.stack.name))?;
