@@ -208,7 +208,7 @@ paths:
   /drover/volumes/{name}/plan:
     post:
       operationId: planNodeDelivery
-      summary: Compare the files of a project with a project volume of this node
+      summary: Compare the files of a project with a project volume or a host path of this node
       x-drover-extension: true
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryRequest'}}}}
       responses:

@@ -73,7 +73,8 @@ impl Engine {
     /// Returns what the delivery of some files to a volume would change.
     pub async fn plan_delivery(&self, name: &str, files: Vec<ProjectFile>) -> Result<DeliveryPlan, Error> {
         let _guard = self.inner.deliveries.in_progress.lock().await;
-        let (last_source, last) = self.last_delivery(name).await?.unwrap_or_default();
+        let last = if model::is_host_directory(name) { None } else { self.last_delivery(name).await? };
+        let (last_source, last) = last.unwrap_or_default();
         let (volumes, name) = (self.volumes().clone(), name.to_owned());
         let plan = run_blocking(move || volumes.plan_delivery(&name, &last, &files)).await?;
         Ok(DeliveryPlan { last_source, ..plan })

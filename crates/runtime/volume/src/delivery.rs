@@ -3,6 +3,7 @@
 //! A label of the volume names the last source, and the [manifest] lists what has arrived. `project_archive::compare` decides
 //! what changes. Containers can replace any path meanwhile, so all access is confined to the volume.
 
+mod host_path;
 mod image;
 mod listing;
 pub(crate) mod manifest;
@@ -48,13 +49,18 @@ enum SourceKind {
 }
 
 impl Volumes {
-    /// Returns what the delivery of some files would change, without the name of the last archive.
+    /// Returns what the delivery of some files would change, without the name of the last archive. `name` may be
+    /// a host path.
     pub fn plan_delivery(
         &self,
         name: &str,
         last: &[ProjectFile],
         files: &[ProjectFile],
     ) -> Result<DeliveryPlan, Error> {
+        if model::is_host_directory(name) {
+            let changes = host_path::changes(name, files).map_err(Error::content("read", name))?;
+            return Ok(DeliveryPlan { changes, ..DeliveryPlan::default() });
+        }
         let (listing, last) = self.list_for_delivery(name, last, files)?;
         Ok(DeliveryPlan {
             changes: project_archive::compare(&last, files, &listing.entries),
