@@ -24,7 +24,7 @@ use std::path::PathBuf;
 pub use comparison::{VolumeEntry, VolumeFiles, compare, has_same_mode, is_unwritten, next_manifest};
 pub use content_digest::{content_digest, path_identity};
 pub use list::{list, list_over};
-pub use pack::{Packed, Source, pack, pack_with_git_status};
+pub use pack::{Packed, Source, pack};
 pub use stream::TarStream;
 pub use tree::{Entry, Tree};
 pub use unpacked::Unpacked;

@@ -58,18 +58,6 @@ pub fn pack(stack: &str, salt: &str, tree: &Tree) -> Result<Packed, Error> {
     Source { stack: stack.to_owned(), salt: salt.to_owned(), tree: tree.clone(), ..Source::default() }.pack()
 }
 
-/// Like [`pack`] with the status of each path, which a delivery needs.
-pub fn pack_with_git_status(
-    stack: &str,
-    salt: &str,
-    tree: &Tree,
-    status_of: impl Fn(&str) -> GitStatus,
-) -> Result<Packed, Error> {
-    let statuses = tree.keys().map(|path| (path.clone(), status_of(path))).collect();
-    let (stack, salt) = (stack.to_owned(), salt.to_owned());
-    Source { stack, salt, tree: tree.clone(), statuses, ..Source::default() }.pack()
-}
-
 impl Source {
     /// Creates an archive with one layer.
     pub fn pack(&self) -> Result<Packed, Error> {

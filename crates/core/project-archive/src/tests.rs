@@ -46,9 +46,9 @@ fn format_never_changes() {
 fn git_status_of_each_entry_is_kept() {
     use engine_json::GitStatus::{Ignored, Tracked, Untracked};
     let tree = Tree::from(["", "a", "a/b"].map(|path| (path.to_owned(), Entry::Directory)));
+    let statuses = tree.keys().cloned().zip([Untracked, Tracked, Ignored]).collect();
 
-    let packed =
-        pack_with_git_status("shop", "", &tree, |path| [Untracked, Tracked, Untracked, Ignored][path.len()]);
+    let packed = Source { statuses, ..source(tree) }.pack();
 
     let statuses: Vec<_> = packed.unwrap().files.iter().map(|file| file.git_status).collect();
     assert_eq!(statuses, [Some(Untracked), Some(Tracked), Some(Ignored)]);

@@ -27,7 +27,8 @@ fn version(host: &Host, name: &'static str, files: &str) -> Version {
         write(&content.join(path), text);
     }
     let tree = project_archive::tree::read(&content, &["/".into()]).unwrap();
-    let packed = project_archive::pack_with_git_status("shop", "", &tree, |_| GitStatus::Tracked);
+    let statuses = tree.keys().map(|path| (path.clone(), GitStatus::Tracked)).collect();
+    let packed = project_archive::Source { tree, statuses, ..Default::default() }.pack();
     Version { name, content, files: packed.unwrap().files }
 }
 
