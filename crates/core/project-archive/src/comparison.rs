@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
+use engine_json::{ADOPTED_ORIGIN, FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
 
 /// The entries of a volume by their paths. A folder of the project needs at most one file that the project lacks.
 pub type VolumeFiles = BTreeMap<String, VolumeEntry>;
@@ -44,9 +44,11 @@ impl VolumeEntry {
 /// Returns what happens to each path that differs between the last delivery and the project, sorted by path. `last` is empty
 /// if it is unknown.
 pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFiles) -> Vec<FileChange> {
+    let has_git = project.iter().any(|file| file.git_status == Some(GitStatus::Tracked));
+    let origin = project.first().and_then(|file| file.origin.as_deref()).filter(|_| !has_git);
     let [last, project] =
         [last, project].map(|files| files.iter().map(|file| (file.path.as_str(), file)).collect());
-    let mut comparison = Comparison { last, project, volume, written_folders: BTreeSet::new() };
+    let mut comparison = Comparison { last, project, origin, volume, written_folders: BTreeSet::new() };
     let written = volume.iter().filter(|(path, entry)| {
         !entry.is_directory()
             && !comparison.has(&comparison.last, path)
@@ -85,7 +87,18 @@ pub fn next_manifest(
     let kept = last.iter().filter(|file| is_skipped(file) || is_left(file));
     let mut manifest: Files<'_> = kept.map(|file| (file.path.as_str(), file)).collect();
     manifest.extend(project.iter().filter(|file| !is_skipped(file)).map(|file| (file.path.as_str(), file)));
-    manifest.into_values().cloned().collect()
+    // An adopted checkout leaves out the files that the volume has got from it by adoption, which is no deletion.
+    let is_of_checkout = |file: &ProjectFile| file.origin.as_deref() == Some(ADOPTED_ORIGIN);
+    let added: BTreeSet<&str> =
+        last.iter().filter(|it| is_of_checkout(it)).map(|it| it.path.as_str()).collect();
+    let is_adopted = |file: &ProjectFile| {
+        is_of_checkout(file) && volume.contains_key(&file.path) && !added.contains(file.path.as_str())
+    };
+    let entry = |file: &ProjectFile| ProjectFile {
+        origin: file.origin.clone().filter(|_| !is_adopted(file)),
+        ..file.clone()
+    };
+    manifest.into_values().map(entry).collect()
 }
 
 type Files<'a> = BTreeMap<&'a str, &'a ProjectFile>;
@@ -93,6 +106,8 @@ type Files<'a> = BTreeMap<&'a str, &'a ProjectFile>;
 struct Comparison<'a> {
     last: Files<'a>,
     project: Files<'a>,
+    /// The directory of a project without Git.
+    origin: Option<&'a str>,
     volume: &'a VolumeFiles,
     /// The folders that directly contain a written file.
     written_folders: BTreeSet<&'a str>,
@@ -120,11 +135,8 @@ impl Comparison<'_> {
             return None;
         }
         // Without Git, another copy of the project may merely lack its data.
-        let origin = self.project.values().next().and_then(|file| file.origin.as_ref());
-        // An adopted checkout has an origin also with Git.
-        let origin = origin.filter(|_| old.git_status != Some(GitStatus::Ignored));
-        let is_deleted =
-            old.git_status == Some(GitStatus::Tracked) || origin.is_some() && old.origin.as_ref() == origin;
+        let is_deleted = old.git_status == Some(GitStatus::Tracked)
+            || self.origin.is_some() && old.origin.as_deref() == self.origin;
         is_deleted.then_some(FileAction::Remove)
     }
 

@@ -130,20 +130,34 @@ fn skipped_file_arrives_once_git_tracks_it() {
     assert_eq!(deliver(&mut manifest, "!env=2 new=1", &mut volume), [""; 0]);
 }
 
+/// Like [`files`], for a project in this directory.
+fn from(origin: Option<&str>, words: &str) -> Vec<ProjectFile> {
+    let with_origin = |file| ProjectFile { origin: origin.map(str::to_owned), ..file };
+    files(words).into_iter().map(with_origin).collect()
+}
+
+#[test]
+fn adopted_checkout_deletes_only_the_files_that_it_has_added() {
+    let (mut manifest, mut volume) = (Vec::new(), volume("adopted=1"));
+
+    for words in ["?adopted=1 ?added=1", "?adopted=2 ?added=2", "?other=1"] {
+        let project = from(Some(ADOPTED_ORIGIN), words);
+        let changes = compare(&manifest, &project, &volume);
+        manifest = next_manifest(&manifest, &project, &volume, &changes);
+        apply(&changes, &project, &mut volume);
+    }
+
+    assert_eq!(Vec::from_iter(volume.keys()), ["adopted", "other"]);
+}
+
 #[test]
 fn without_git_only_the_directory_that_has_delivered_a_file_deletes_it() {
-    let from = |origin: Option<&str>, words: &str| -> Vec<ProjectFile> {
-        let with_origin = |file| ProjectFile { origin: origin.map(str::to_owned), ..file };
-        files(words).into_iter().map(with_origin).collect()
-    };
-
     for (last, next, present, is_removed) in [
         (Some("laptop"), Some("laptop"), "a=1 b=1", true),
         (Some("laptop"), Some("laptop"), "a=1 b=9", false),
         (Some("laptop"), Some("server"), "a=1 b=1", false),
         (Some("laptop"), None, "a=1 b=1", false),
         (None, None, "a=1 b=1", false),
-        (Some(engine_json::ADOPTED_ORIGIN), Some(engine_json::ADOPTED_ORIGIN), "a=1 b=1", true),
     ] {
         let changes = compare(&from(last, "?a=1 ?b=1"), &from(next, "?a=1"), &volume(present));
 

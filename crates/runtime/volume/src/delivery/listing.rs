@@ -112,8 +112,12 @@ impl Listing {
                 && differs
                 && !belongs_to_sqlite(&file.path, &root.open_file(Path::new(&file.path))?)
             {
-                let entry =
-                    ProjectFile { kind: ProjectFileKind::File, digest: String::new(), ..file.clone() };
+                let entry = ProjectFile {
+                    kind: ProjectFileKind::File,
+                    digest: String::new(),
+                    origin: None,
+                    ..file.clone()
+                };
                 self.entries.insert(file.path.clone(), VolumeEntry::of(&entry));
                 adopted.push(entry);
             }
