@@ -1,8 +1,8 @@
 //! TLS connections to a daemon, with the certificates of Docker's clients.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, io};
 
 use rustls::crypto::ring::default_provider;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
@@ -14,17 +14,12 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// The CA of a cluster, and the certificate and key of a user, in PEM.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("TlsIdentity {{ .. }}")]
 pub struct TlsIdentity {
     pub ca: String,
     pub certificate: String,
     pub key: String,
-}
-
-impl fmt::Debug for TlsIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TlsIdentity").finish_non_exhaustive()
-    }
 }
 
 /// The source of a [`TlsIdentity`].

@@ -27,15 +27,11 @@ pub struct Logins {
 }
 
 /// The removal of rules from the firewall of one host.
+#[derive(derive_more::Display)]
+#[display("{}: {rules}", self.session.name())]
 pub struct FirewallStep {
     session: Session,
     rules: ObsoleteRules,
-}
-
-impl std::fmt::Display for FirewallStep {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", self.session.name(), self.rules)
-    }
 }
 
 impl FirewallStep {

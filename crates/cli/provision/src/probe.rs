@@ -45,21 +45,14 @@ impl fmt::Display for Port {
 }
 
 /// Packets that the firewall of a host has to accept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum Inbound {
     /// On the links of the host.
+    #[display("{_0}")]
     Port(Port),
     /// On the link of the tunnel, after their decryption.
+    #[display("the decrypted packets of overlays")]
     Tunnel(Port),
-}
-
-impl fmt::Display for Inbound {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Port(port) => write!(f, "{port}"),
-            Self::Tunnel(_) => write!(f, "the decrypted packets of overlays"),
-        }
-    }
 }
 
 /// The destination of a probe.

@@ -20,7 +20,8 @@ pub struct Object {
 }
 
 /// The kind of an [`Object`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Kind {
     Network,
     Secret,
@@ -28,7 +29,8 @@ pub enum Kind {
 }
 
 /// What `prepare` does with an [`Object`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Action {
     Keep,
     Create,
@@ -59,22 +61,12 @@ impl Object {
 
 impl Kind {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Network => "network",
-            Self::Secret => "secret",
-            Self::Config => "config",
-        }
+        self.into()
     }
 }
 
 impl Action {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Keep => "keep",
-            Self::Create => "create",
-            Self::Update => "update",
-            Self::Replace => "replace",
-            Self::Remove => "remove",
-        }
+        self.into()
     }
 }

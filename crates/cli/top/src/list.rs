@@ -3,7 +3,7 @@
 use Content::{Name, Number, Text, Word};
 
 /// A list.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::IntoStaticStr)]
 pub(crate) enum List {
     Problems,
     Nodes,
@@ -47,14 +47,7 @@ impl List {
         [Self::Problems, Self::Nodes, Self::Services, Self::Tasks, Self::Stacks, Self::Routes];
 
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Problems => "Problems",
-            Self::Nodes => "Nodes",
-            Self::Services => "Services",
-            Self::Tasks => "Tasks",
-            Self::Stacks => "Stacks",
-            Self::Routes => "Routes",
-        }
+        self.into()
     }
 
     /// Returns the columns. The first has the name of the object, and the second its state.

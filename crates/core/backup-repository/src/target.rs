@@ -1,33 +1,20 @@
 //! The addresses and keys of targets and repositories.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 /// A passphrase or key, which `Debug` does not show.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Debug)]
+#[debug("Secret")]
 pub struct Secret(pub String);
 
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret")
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum Location {
+    #[display("{}", _0.display())]
     Directory(PathBuf),
+    #[display("s3://{}/{}", _0.name, _0.prefix.trim_matches('/'))]
     S3(Box<Bucket>),
-}
-
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Directory(path) => write!(f, "{}", path.display()),
-            Self::S3(bucket) => write!(f, "s3://{}/{}", bucket.name, bucket.prefix.trim_matches('/')),
-        }
-    }
 }
 
 /// A prefix in an S3 bucket. Credentials come from nowhere else.

@@ -1,10 +1,10 @@
 //! Versions of the Engine API.
 
-use std::fmt;
 use std::str::FromStr;
 
 /// A version of the Engine API, such as 1.50.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{major}.{minor}")]
 pub struct ApiVersion {
     pub major: u16,
     pub minor: u16,
@@ -49,12 +49,6 @@ impl ApiVersion {
             return Err(InvalidVersion::TooOld(self));
         }
         Ok(self)
-    }
-}
-
-impl fmt::Display for ApiVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.major, self.minor)
     }
 }
 

@@ -12,44 +12,30 @@ use crate::decode;
 use crate::omitempty::empty;
 
 /// Credentials for a registry.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(default)]
+#[debug("RegistryAuth {{ serveraddress: {serveraddress:?}, .. }}")]
 pub struct RegistryAuth {
-    #[serde(skip_serializing_if = "empty")]
     pub username: String,
-    #[serde(skip_serializing_if = "empty")]
     pub password: String,
     /// The address of the registry.
-    #[serde(skip_serializing_if = "empty")]
     pub serveraddress: String,
     /// A refresh token in place of a password.
-    #[serde(skip_serializing_if = "empty")]
     pub identitytoken: String,
     /// A bearer token in place of both.
-    #[serde(skip_serializing_if = "empty")]
     pub registrytoken: String,
 }
 
 /// The response to valid credentials.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("LoginResponse {{ status: {status:?}, .. }}")]
 pub struct LoginResponse {
     /// A token to store in place of the password; usually empty.
     pub identity_token: String,
     /// A message for the user.
     pub status: String,
-}
-
-impl std::fmt::Debug for LoginResponse {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LoginResponse").field("status", &self.status).finish_non_exhaustive()
-    }
-}
-
-impl std::fmt::Debug for RegistryAuth {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RegistryAuth").field("serveraddress", &self.serveraddress).finish_non_exhaustive()
-    }
 }
 
 /// The error for an invalid header.

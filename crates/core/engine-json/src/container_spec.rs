@@ -107,14 +107,13 @@ pub struct CredentialSpec {
 }
 
 /// The seccomp filter of a container.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Seccomp {
     /// `default`, `unconfined` or `custom`.
-    #[serde(skip_serializing_if = "empty")]
     pub mode: String,
     /// The profile in base64, for `custom`.
-    #[serde(skip_serializing_if = "empty")]
     pub profile: String,
 }
 
@@ -128,40 +127,33 @@ pub struct AppArmor {
 }
 
 /// The health check of a container; durations are in nanoseconds.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Healthcheck {
     /// `NONE`, or `CMD` with arguments, or `CMD-SHELL` with a line.
-    #[serde(skip_serializing_if = "empty")]
     pub test: Vec<String>,
     /// Interval between checks.
-    #[serde(skip_serializing_if = "empty")]
     pub interval: i64,
     /// Timeout of a check.
-    #[serde(skip_serializing_if = "empty")]
     pub timeout: i64,
     /// Time after the start in which failures do not count.
-    #[serde(skip_serializing_if = "empty")]
     pub start_period: i64,
     /// Interval between checks in the start period.
-    #[serde(skip_serializing_if = "empty")]
     pub start_interval: i64,
     /// Number of failures in a row until the container is unhealthy.
-    #[serde(skip_serializing_if = "empty")]
     pub retries: i64,
 }
 
 /// DNS configuration of a container.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct DnsConfig {
     /// Addresses of nameservers.
-    #[serde(skip_serializing_if = "empty")]
     pub nameservers: Vec<String>,
-    #[serde(skip_serializing_if = "empty")]
     pub search: Vec<String>,
     /// Options of `resolv.conf`.
-    #[serde(skip_serializing_if = "empty")]
     pub options: Vec<String>,
 }
 

@@ -6,12 +6,11 @@ use crate::Labels;
 use crate::omitempty::empty;
 
 /// A driver and its options.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Driver {
-    #[serde(skip_serializing_if = "empty")]
     pub name: String,
-    #[serde(skip_serializing_if = "empty")]
     pub options: Labels,
 }
 

@@ -26,8 +26,9 @@ pub struct DataPathEncryption {
 }
 
 /// The state of a cluster that has tunnels, or is to have them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum EncryptionState {
     #[default]
     Enabling,
@@ -38,11 +39,7 @@ pub enum EncryptionState {
 impl EncryptionState {
     /// Returns the name in the API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Enabling => "enabling",
-            Self::Enabled => "enabled",
-            Self::Disabling => "disabling",
-        }
+        self.into()
     }
 }
 
@@ -68,16 +65,14 @@ impl From<model::EncryptionPhase> for EncryptionPhase {
 }
 
 /// The WireGuard tunnel of a node.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeTunnel {
     /// `kernel` or `userspace`.
-    #[serde(skip_serializing_if = "empty")]
     pub implementation: String,
     /// The key in use, in base64.
-    #[serde(skip_serializing_if = "empty")]
     pub public_key: String,
-    #[serde(skip_serializing_if = "empty")]
     pub error: String,
 }
 

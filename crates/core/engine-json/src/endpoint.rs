@@ -8,38 +8,33 @@ use serde::{Deserialize, Serialize};
 use crate::omitempty::empty;
 
 /// The endpoint in the spec of a service.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct EndpointSpec {
     /// `vip` or `dnsrr`; empty means `vip`.
-    #[serde(skip_serializing_if = "empty")]
     pub mode: String,
-    #[serde(skip_serializing_if = "empty")]
     pub ports: Vec<PortConfig>,
 }
 
 /// A published port.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PortConfig {
     /// An optional name.
-    #[serde(skip_serializing_if = "empty")]
     pub name: String,
     /// `tcp`, `udp` or `sctp`; empty means `tcp`.
-    #[serde(skip_serializing_if = "empty")]
     pub protocol: String,
     /// The port of the container.
-    #[serde(skip_serializing_if = "empty")]
     pub target_port: u32,
     /// The published port; 0 means that one is allocated.
-    #[serde(skip_serializing_if = "empty")]
     pub published_port: u32,
     /// `ingress` or `host`; empty means `ingress`.
-    #[serde(skip_serializing_if = "empty")]
     pub publish_mode: String,
     /// The addresses on which an allocated port is open; empty for all. An extension. Specs have a label instead: see
     /// [`move_host_ips_to_labels`](crate::move_host_ips_to_labels).
-    #[serde(rename = "HostIPs", skip_serializing_if = "empty")]
+    #[serde(rename = "HostIPs")]
     pub host_ips: Vec<IpAddr>,
 }
 

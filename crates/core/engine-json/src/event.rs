@@ -6,34 +6,33 @@ use crate::Labels;
 use crate::omitempty::empty;
 
 /// An event.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Event {
     /// The legacy field of the action, for containers and images.
-    #[serde(skip_serializing_if = "empty")]
     pub status: String,
     /// The legacy field of the id, for containers and images.
-    #[serde(skip_serializing_if = "empty")]
     pub id: String,
     /// The image, for containers.
-    #[serde(skip_serializing_if = "empty")]
     pub from: String,
     /// The kind of object, such as `service`.
     #[serde(rename = "Type")]
+    #[serde_with(skip_apply)]
     pub kind: String,
     /// The action, such as `create`.
     #[serde(rename = "Action")]
+    #[serde_with(skip_apply)]
     pub action: String,
     #[serde(rename = "Actor")]
+    #[serde_with(skip_apply)]
     pub actor: Actor,
     /// `swarm` or `local`.
-    #[serde(skip_serializing_if = "empty")]
     pub scope: String,
     /// Seconds since 1970.
-    #[serde(skip_serializing_if = "empty")]
     pub time: i64,
     /// Nanoseconds since 1970.
-    #[serde(rename = "timeNano", skip_serializing_if = "empty")]
+    #[serde(rename = "timeNano")]
     pub time_nano: i64,
 }
 

@@ -188,14 +188,13 @@ impl Default for RootFs {
 }
 
 /// An item of an image removal; exactly one field is set.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct DeletedImage {
     /// A removed name.
-    #[serde(skip_serializing_if = "empty")]
     pub untagged: String,
     /// A removed image or layer.
-    #[serde(skip_serializing_if = "empty")]
     pub deleted: String,
 }
 

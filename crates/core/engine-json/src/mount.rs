@@ -7,69 +7,55 @@ use crate::omitempty::empty;
 use crate::{Driver, Labels};
 
 /// A mount in a container.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Mount {
     /// `bind`, `volume`, `tmpfs` or `image`; empty means `bind`, as in Swarm.
-    #[serde(rename = "Type", skip_serializing_if = "empty")]
+    #[serde(rename = "Type")]
     pub kind: String,
     /// A host path, or the name of a volume or an image.
-    #[serde(skip_serializing_if = "empty")]
     pub source: String,
     /// The path inside the container.
-    #[serde(skip_serializing_if = "empty")]
     pub target: String,
-    #[serde(skip_serializing_if = "empty")]
     pub read_only: bool,
     /// A hint that Linux ignores.
-    #[serde(skip_serializing_if = "empty")]
     pub consistency: String,
-    #[serde(skip_serializing_if = "empty")]
     pub bind_options: Option<BindOptions>,
-    #[serde(skip_serializing_if = "empty")]
     pub volume_options: Option<VolumeOptions>,
-    #[serde(skip_serializing_if = "empty")]
     pub image_options: Option<ImageOptions>,
-    #[serde(skip_serializing_if = "empty")]
     pub tmpfs_options: Option<TmpfsOptions>,
 }
 
 /// Options of a bind mount.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct BindOptions {
     /// The propagation of mounts between the container and the host.
-    #[serde(skip_serializing_if = "empty")]
     pub propagation: String,
     /// Excludes mounts below the source.
-    #[serde(skip_serializing_if = "empty")]
     pub non_recursive: bool,
     /// Creates a missing source.
-    #[serde(skip_serializing_if = "empty")]
     pub create_mountpoint: bool,
     /// Keeps mounts below a read-only one writable.
-    #[serde(skip_serializing_if = "empty")]
     pub read_only_non_recursive: bool,
     /// Fails if mounts below cannot be made read-only.
-    #[serde(skip_serializing_if = "empty")]
     pub read_only_force_recursive: bool,
 }
 
 /// Options of a volume.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct VolumeOptions {
     /// Keeps a new volume empty, instead of populating it from the image.
-    #[serde(skip_serializing_if = "empty")]
     pub no_copy: bool,
     /// Labels of a new volume.
-    #[serde(skip_serializing_if = "empty")]
     pub labels: Labels,
     /// A path inside the volume.
-    #[serde(skip_serializing_if = "empty")]
     pub subpath: String,
     /// The driver of a new volume.
-    #[serde(skip_serializing_if = "empty")]
     pub driver_config: Option<Driver>,
 }
 
@@ -83,16 +69,14 @@ pub struct ImageOptions {
 }
 
 /// Options of a tmpfs mount.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct TmpfsOptions {
-    #[serde(skip_serializing_if = "empty")]
     pub size_bytes: i64,
     /// The mode of its root directory.
-    #[serde(skip_serializing_if = "empty")]
     pub mode: u32,
     /// Further mount options.
-    #[serde(skip_serializing_if = "empty")]
     pub options: Vec<Vec<String>>,
 }
 

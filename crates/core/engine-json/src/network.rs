@@ -26,29 +26,25 @@ pub struct Network {
 }
 
 /// The spec of a network.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetworkSpec {
     /// Unique in the cluster.
-    #[serde(skip_serializing_if = "empty")]
     pub name: String,
+    #[serde_with(skip_apply)]
     pub labels: Labels,
-    #[serde(skip_serializing_if = "empty")]
     pub driver_configuration: Option<Driver>,
     /// Tasks have no route to external networks.
-    #[serde(skip_serializing_if = "empty")]
     pub internal: bool,
     /// Standalone containers can be attached.
-    #[serde(skip_serializing_if = "empty")]
     pub attachable: bool,
     /// The network carries published ports.
-    #[serde(skip_serializing_if = "empty")]
     pub ingress: bool,
     /// The requested address management (IPAM).
-    #[serde(rename = "IPAMOptions", skip_serializing_if = "empty")]
+    #[serde(rename = "IPAMOptions")]
     pub ipam_options: Option<IpamOptions>,
     /// Always `swarm`.
-    #[serde(skip_serializing_if = "empty")]
     pub scope: String,
 }
 
@@ -62,15 +58,13 @@ pub struct IpamOptions {
 }
 
 /// An address pool.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct IpamConfig {
-    #[serde(skip_serializing_if = "empty")]
     pub subnet: String,
     /// The part of the subnet from which addresses are allocated.
-    #[serde(skip_serializing_if = "empty")]
     pub range: String,
-    #[serde(skip_serializing_if = "empty")]
     pub gateway: String,
 }
 
@@ -85,16 +79,14 @@ pub struct NetworkAttachment {
 }
 
 /// A network in the spec of a task.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetworkAttachmentConfig {
     /// The network's id or name.
-    #[serde(skip_serializing_if = "empty")]
     pub target: String,
     /// Further DNS names on that network.
-    #[serde(skip_serializing_if = "empty")]
     pub aliases: Vec<String>,
-    #[serde(skip_serializing_if = "empty")]
     pub driver_opts: Labels,
 }
 
@@ -166,18 +158,16 @@ pub struct NetworkIpam {
 }
 
 /// An address pool in the routes for networks.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetworkIpamConfig {
-    #[serde(skip_serializing_if = "empty")]
     pub subnet: String,
     /// The part of the subnet from which addresses are allocated.
-    #[serde(rename = "IPRange", skip_serializing_if = "empty")]
+    #[serde(rename = "IPRange")]
     pub ip_range: String,
-    #[serde(skip_serializing_if = "empty")]
     pub gateway: String,
     /// Addresses that are never allocated, by name.
-    #[serde(skip_serializing_if = "empty")]
     pub auxiliary_addresses: Labels,
 }
 

@@ -28,19 +28,18 @@ pub struct Node {
 }
 
 /// The spec of a node.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeSpec {
     /// An optional name.
-    #[serde(skip_serializing_if = "empty")]
     pub name: String,
     /// Labels for placement constraints and preferences.
+    #[serde_with(skip_apply)]
     pub labels: Labels,
     /// `worker` or `manager`.
-    #[serde(skip_serializing_if = "empty")]
     pub role: String,
     /// `active`, `pause` or `drain`.
-    #[serde(skip_serializing_if = "empty")]
     pub availability: String,
 }
 
@@ -62,30 +61,27 @@ pub struct NodeDescription {
 }
 
 /// The resources of a node.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeResources {
     /// Billionths of a CPU.
-    #[serde(rename = "NanoCPUs", skip_serializing_if = "empty")]
+    #[serde(rename = "NanoCPUs")]
     pub nano_cpus: u64,
     /// Bytes of memory.
-    #[serde(skip_serializing_if = "empty")]
     pub memory_bytes: u64,
     /// Generic resources from the daemon's configuration.
-    #[serde(skip_serializing_if = "empty")]
     pub generic_resources: Vec<GenericResource>,
 }
 
 /// The engine of a node.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct EngineDescription {
-    #[serde(skip_serializing_if = "empty")]
     pub engine_version: String,
     /// Labels of the daemon's configuration.
-    #[serde(skip_serializing_if = "empty")]
     pub labels: Labels,
-    #[serde(skip_serializing_if = "empty")]
     pub plugins: Vec<Plugin>,
 }
 
@@ -101,45 +97,39 @@ pub struct Plugin {
 }
 
 /// The issuer of a certificate.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct TlsInfo {
     /// The root certificate, PEM.
-    #[serde(skip_serializing_if = "empty")]
     pub trust_root: String,
     /// The issuer's subject, DER in base64.
-    #[serde(skip_serializing_if = "empty")]
     pub cert_issuer_subject: String,
     /// The issuer's public key, DER in base64.
-    #[serde(skip_serializing_if = "empty")]
     pub cert_issuer_public_key: String,
 }
 
 /// The status of a node.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeStatus {
     /// `unknown`, `down`, `ready` or `disconnected`.
-    #[serde(skip_serializing_if = "empty")]
     pub state: String,
     /// The reason of the state.
-    #[serde(skip_serializing_if = "empty")]
     pub message: String,
-    #[serde(skip_serializing_if = "empty")]
     pub addr: String,
 }
 
 /// The status of a manager in the Raft group.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ManagerStatus {
-    #[serde(skip_serializing_if = "empty")]
     pub leader: bool,
     /// `unknown`, `unreachable` or `reachable`.
-    #[serde(skip_serializing_if = "empty")]
     pub reachability: String,
     /// The address for other managers.
-    #[serde(skip_serializing_if = "empty")]
     pub addr: String,
 }
 

@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 /// The request to create a one-off task.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct OneOffRequest {
     pub cmd: Vec<String>,
     /// Absent keeps the entrypoint of the service; empty removes it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<String>,
     /// `KEY=value` pairs in addition to the service's.
     pub env: Vec<String>,
@@ -19,7 +19,6 @@ pub struct OneOffRequest {
     pub tty: bool,
     pub open_stdin: bool,
     /// The replica whose volumes the task gets; absent selects the first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub slot: Option<u32>,
 }
 

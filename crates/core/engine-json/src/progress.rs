@@ -5,31 +5,26 @@ use serde::{Deserialize, Serialize};
 use crate::omitempty::empty;
 
 /// A progress record.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Progress {
     /// A plain line of text.
-    #[serde(skip_serializing_if = "empty")]
     pub stream: String,
     /// The current operation.
-    #[serde(skip_serializing_if = "empty")]
     pub status: String,
     /// A progress bar as text.
-    #[serde(skip_serializing_if = "empty")]
     pub progress: String,
-    #[serde(rename = "progressDetail", skip_serializing_if = "empty")]
+    #[serde(rename = "progressDetail")]
     pub progress_detail: Option<ProgressDetail>,
     /// The subject, such as a layer.
-    #[serde(skip_serializing_if = "empty")]
     pub id: String,
     /// The error; only in the last record.
-    #[serde(rename = "errorDetail", skip_serializing_if = "empty")]
+    #[serde(rename = "errorDetail")]
     pub error_detail: Option<ErrorDetail>,
     /// The message of the error.
-    #[serde(skip_serializing_if = "empty")]
     pub error: String,
     /// Data for programs, such as the result of a push; it is not shown to users.
-    #[serde(skip_serializing_if = "empty")]
     pub aux: Option<Aux>,
 }
 
@@ -63,24 +58,22 @@ pub struct Pushed {
 }
 
 /// The progress in bytes.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProgressDetail {
-    #[serde(skip_serializing_if = "empty")]
     pub current: u64,
-    #[serde(skip_serializing_if = "empty")]
     pub total: u64,
 }
 
 /// An error in a progress record.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ErrorDetail {
     /// A code, which is rarely set.
-    #[serde(skip_serializing_if = "empty")]
     pub code: i64,
     /// The message for the user.
-    #[serde(skip_serializing_if = "empty")]
     pub message: String,
 }
 

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::Time;
 
 /// A request to store credentials. Without a grant, it renews the logins that have this registry and user name.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("RegistryLoginRequest {{ stacks: {stacks:?}, .. }}")]
 pub struct RegistryLoginRequest {
     pub username: String,
     pub password: String,
@@ -14,12 +15,6 @@ pub struct RegistryLoginRequest {
     pub stacks: Vec<String>,
     /// Grants the credentials to all services, including those outside of stacks.
     pub all_services: bool,
-}
-
-impl std::fmt::Debug for RegistryLoginRequest {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RegistryLoginRequest").field("stacks", &self.stacks).finish_non_exhaustive()
-    }
 }
 
 /// A login in a list.

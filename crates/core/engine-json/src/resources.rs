@@ -6,81 +6,73 @@ use serde::{Deserialize, Serialize};
 use crate::omitempty::empty;
 
 /// Limits and reservations of a task.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Resources {
-    #[serde(skip_serializing_if = "empty")]
     pub limits: Option<Limits>,
-    #[serde(skip_serializing_if = "empty")]
     pub reservations: Option<Reservations>,
     /// Bytes of swap in addition to the memory limit; -1 means unlimited.
-    #[serde(skip_serializing_if = "empty")]
     pub swap_bytes: Option<i64>,
     /// From 0 to 100; -1 selects that of the node.
-    #[serde(skip_serializing_if = "empty")]
     pub memory_swappiness: Option<i64>,
 }
 
 /// Resource limits of a task; 0 means unlimited.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Limits {
     /// Billionths of a CPU.
-    #[serde(rename = "NanoCPUs", skip_serializing_if = "empty")]
+    #[serde(rename = "NanoCPUs")]
     pub nano_cpus: i64,
     /// Bytes of memory.
-    #[serde(skip_serializing_if = "empty")]
     pub memory_bytes: i64,
     /// Number of processes and threads.
-    #[serde(skip_serializing_if = "empty")]
     pub pids: i64,
 }
 
 /// Resources that are reserved for a task.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Reservations {
     /// Billionths of a CPU.
-    #[serde(rename = "NanoCPUs", skip_serializing_if = "empty")]
+    #[serde(rename = "NanoCPUs")]
     pub nano_cpus: i64,
     /// Bytes of memory.
-    #[serde(skip_serializing_if = "empty")]
     pub memory_bytes: i64,
     /// Counted or named resources.
-    #[serde(skip_serializing_if = "empty")]
     pub generic_resources: Vec<GenericResource>,
 }
 
 /// A generic resource of a node; exactly one field is set.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct GenericResource {
     /// A resource with a name.
-    #[serde(skip_serializing_if = "empty")]
     pub named_resource_spec: Option<NamedResource>,
     /// A counted resource.
-    #[serde(skip_serializing_if = "empty")]
     pub discrete_resource_spec: Option<DiscreteResource>,
 }
 
 /// A generic resource with a name.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NamedResource {
-    #[serde(skip_serializing_if = "empty")]
     pub kind: String,
     /// The name of the resource.
-    #[serde(skip_serializing_if = "empty")]
     pub value: String,
 }
 
 /// A counted generic resource.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct DiscreteResource {
-    #[serde(skip_serializing_if = "empty")]
     pub kind: String,
-    #[serde(skip_serializing_if = "empty")]
     pub value: i64,
 }
 

@@ -9,6 +9,7 @@ use crate::Time;
 use crate::omitempty::{empty, nanoseconds};
 
 /// The schedule of a job as it takes effect, and its progress.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ScheduleStatus {
@@ -17,22 +18,19 @@ pub struct ScheduleStatus {
     /// `skip`, `queue` or `replace`.
     pub overlap: String,
     /// The deadline for late starts, in nanoseconds.
-    #[serde(skip_serializing_if = "empty")]
     pub deadline: Option<i64>,
     /// The time limit of a run, in nanoseconds.
-    #[serde(skip_serializing_if = "empty")]
     pub timeout: Option<i64>,
     pub paused: bool,
-    #[serde(skip_serializing_if = "empty")]
     pub next_run_at: Option<Time>,
     /// The state of the latest run that has completed, failed or timed out.
     #[serde(skip_serializing_if = "empty")]
     pub last_result: String,
-    #[serde(skip_serializing_if = "empty")]
     pub last_success_at: Option<Time>,
 }
 
 /// One execution of a scheduled job, or consecutive due times that were skipped for the same reason.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Run {
@@ -43,11 +41,8 @@ pub struct Run {
     pub count: u64,
     pub manual: bool,
     pub state: String,
-    #[serde(skip_serializing_if = "empty")]
     pub started_at: Option<Time>,
-    #[serde(skip_serializing_if = "empty")]
     pub finished_at: Option<Time>,
-    #[serde(skip_serializing_if = "empty")]
     pub exit_code: Option<i32>,
     /// The reason for the state, or what a task waits for.
     pub message: String,

@@ -25,6 +25,7 @@ pub struct Secret {
 }
 
 /// The spec of a secret or a config.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct SecretSpec {
@@ -35,10 +36,8 @@ pub struct SecretSpec {
     #[serde(skip_serializing_if = "empty", serialize_with = "encoded", deserialize_with = "decoded")]
     pub data: SecretData,
     /// The external store of a secret's content.
-    #[serde(skip_serializing_if = "empty")]
     pub driver: Option<Driver>,
     /// The template driver, which expands placeholders for each task.
-    #[serde(skip_serializing_if = "empty")]
     pub templating: Option<Driver>,
 }
 
@@ -113,13 +112,12 @@ pub struct SecretReference {
 }
 
 /// A reference to a config in the spec of a container.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ConfigReference {
-    #[serde(skip_serializing_if = "empty")]
     pub file: Option<FileTarget>,
     /// Set if the config is not a file, but a Windows credential spec.
-    #[serde(skip_serializing_if = "empty")]
     pub runtime: Option<Value>,
     #[serde(rename = "ConfigID")]
     pub config_id: String,

@@ -10,6 +10,7 @@ use crate::{
 };
 
 /// A service of the cluster.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Service {
@@ -21,27 +22,20 @@ pub struct Service {
     pub updated_at: Time,
     pub spec: ServiceSpec,
     /// The spec before the last update.
-    #[serde(skip_serializing_if = "empty")]
     pub previous_spec: Option<ServiceSpec>,
     /// The allocated ports and addresses.
     pub endpoint: Endpoint,
     /// The status of the last update.
-    #[serde(skip_serializing_if = "empty")]
     pub update_status: Option<UpdateStatus>,
     /// Present while the update to `spec` waits for dependencies. An extension.
-    #[serde(skip_serializing_if = "empty")]
     pub pending_update: Option<PendingUpdate>,
     /// The request check of the last update; an extension.
-    #[serde(skip_serializing_if = "empty")]
     pub verdict: Option<crate::RequestVerdict>,
     /// Numbers of tasks; only on request.
-    #[serde(skip_serializing_if = "empty")]
     pub service_status: Option<ServiceStatus>,
     /// The status of a job. Clients recognize jobs by this field.
-    #[serde(skip_serializing_if = "empty")]
     pub job_status: Option<JobStatus>,
     /// The status of a scheduled job; an extension.
-    #[serde(skip_serializing_if = "empty")]
     pub schedule_status: Option<ScheduleStatus>,
 }
 
@@ -68,6 +62,7 @@ pub struct JobStatus {
 }
 
 /// The spec of a service.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ServiceSpec {
@@ -81,34 +76,28 @@ pub struct ServiceSpec {
     /// The number of tasks, and whether they run to completion.
     pub mode: Mode,
     /// The configuration of rolling updates.
-    #[serde(skip_serializing_if = "empty")]
     pub update_config: Option<UpdateConfig>,
     /// The configuration of rollbacks.
-    #[serde(skip_serializing_if = "empty")]
     pub rollback_config: Option<UpdateConfig>,
     /// The legacy field for the networks of tasks, which is read but never written.
     #[serde(skip_serializing)]
     pub networks: Vec<NetworkAttachmentConfig>,
     /// Published ports and endpoint mode.
-    #[serde(skip_serializing_if = "empty")]
     pub endpoint_spec: Option<EndpointSpec>,
 }
 
 /// The mode of a service; exactly one field is set.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Mode {
     /// A number of tasks that run forever.
-    #[serde(skip_serializing_if = "empty")]
     pub replicated: Option<Replicated>,
     /// One task on every eligible node.
-    #[serde(skip_serializing_if = "empty")]
     pub global: Option<EmptyObject>,
     /// A number of tasks that run to completion.
-    #[serde(skip_serializing_if = "empty")]
     pub replicated_job: Option<ReplicatedJob>,
     /// One task to completion on every eligible node.
-    #[serde(skip_serializing_if = "empty")]
     pub global_job: Option<EmptyObject>,
 }
 
@@ -127,14 +116,13 @@ pub struct Replicated {
 }
 
 /// The mode with a number of tasks that run to completion.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ReplicatedJob {
     /// The number of concurrent tasks; absent means one.
-    #[serde(skip_serializing_if = "empty")]
     pub max_concurrent: Option<u64>,
     /// The number of tasks that must complete; absent means the number of concurrent tasks.
-    #[serde(skip_serializing_if = "empty")]
     pub total_completions: Option<u64>,
 }
 

@@ -1,15 +1,13 @@
 //! The cluster, and the requests to initialize, join and unlock it.
 
-use std::fmt;
-
 use model::{Availability, Invalid, Subnet};
 use serde::{Deserialize, Serialize};
 
 use crate::node::read_availability;
-use crate::omitempty::empty;
 use crate::{DataPathEncryption, ObjectVersion, SwarmSpec, Time, TlsInfo};
 
 /// The cluster as `GET /swarm` shows it.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ClusterInfo {
@@ -34,13 +32,10 @@ pub struct ClusterInfo {
     /// The UDP port of VXLAN.
     pub data_path_port: u32,
     /// An extension; absent while encryption is off.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub data_path_encryption: Option<DataPathEncryption>,
     /// An extension.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<FormatStatus>,
     /// The join tokens; absent in `GET /info`.
-    #[serde(skip_serializing_if = "empty")]
     pub join_tokens: Option<JoinTokens>,
 }
 
@@ -62,19 +57,14 @@ pub struct FormatStatus {
 }
 
 /// The join tokens of a cluster.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("JoinTokens")]
 pub struct JoinTokens {
     /// For workers.
     pub worker: String,
     /// For managers.
     pub manager: String,
-}
-
-impl fmt::Debug for JoinTokens {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JoinTokens")
-    }
 }
 
 impl ClusterInfo {
@@ -143,8 +133,9 @@ pub struct InitRequest {
 }
 
 /// The body of a request to join a cluster.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("JoinRequest {{ remote_addrs: {remote_addrs:?}, .. }}")]
 pub struct JoinRequest {
     /// The address on which the manager listens.
     pub listen_addr: String,
@@ -159,23 +150,12 @@ pub struct JoinRequest {
     pub availability: String,
 }
 
-impl fmt::Debug for JoinRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JoinRequest").field("remote_addrs", &self.remote_addrs).finish_non_exhaustive()
-    }
-}
-
 /// The key that unlocks a manager.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("UnlockKey")]
 pub struct UnlockKey {
     pub unlock_key: String,
-}
-
-impl fmt::Debug for UnlockKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("UnlockKey")
-    }
 }
 
 fn availability(text: &str) -> Result<Availability, Invalid> {

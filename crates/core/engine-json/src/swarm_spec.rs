@@ -64,33 +64,24 @@ pub struct DispatcherConfig {
 }
 
 /// The configuration of certificates.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(rename_all = "PascalCase", default)]
+#[debug("CaConfig {{ node_cert_expiry: {node_cert_expiry:?}, force_rotate: {force_rotate:?}, .. }}")]
 pub struct CaConfig {
     /// The validity of node certificates.
-    #[serde(skip_serializing_if = "empty")]
     pub node_cert_expiry: i64,
     /// External certificate authorities.
-    #[serde(rename = "ExternalCAs", skip_serializing_if = "empty")]
+    #[serde(rename = "ExternalCAs")]
     pub external_cas: Vec<ExternalCa>,
     /// A new root certificate; never returned.
-    #[serde(rename = "SigningCACert", skip_serializing_if = "empty")]
+    #[serde(rename = "SigningCACert")]
     pub signing_ca_cert: String,
     /// The key of the new root certificate; never returned.
-    #[serde(rename = "SigningCAKey", skip_serializing_if = "empty")]
+    #[serde(rename = "SigningCAKey")]
     pub signing_ca_key: String,
     /// A counter, whose increase rotates the root certificate.
-    #[serde(skip_serializing_if = "empty")]
     pub force_rotate: u64,
-}
-
-impl std::fmt::Debug for CaConfig {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CaConfig")
-            .field("node_cert_expiry", &self.node_cert_expiry)
-            .field("force_rotate", &self.force_rotate)
-            .finish_non_exhaustive()
-    }
 }
 
 /// An external certificate authority.

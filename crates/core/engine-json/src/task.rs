@@ -44,28 +44,25 @@ pub struct Task {
 }
 
 /// The status of a task.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct TaskStatus {
     /// The time at which the state was reached.
+    #[serde_with(skip_apply)]
     pub timestamp: Time,
-    #[serde(skip_serializing_if = "empty")]
     pub state: String,
-    #[serde(skip_serializing_if = "empty")]
     pub message: String,
     /// The reason why it is pending or has failed.
-    #[serde(skip_serializing_if = "empty")]
     pub err: String,
     /// The container, once there is one.
-    #[serde(skip_serializing_if = "empty")]
     pub container_status: Option<ContainerStatus>,
     /// Host-mode ports.
+    #[serde_with(skip_apply)]
     pub port_status: PortStatus,
     /// The ports that a running task has to listen on before it gets traffic; an extension of Drover.
-    #[serde(skip_serializing_if = "empty")]
     pub awaited_ports: Vec<u16>,
     /// The cause of its end; an extension of Drover.
-    #[serde(skip_serializing_if = "empty")]
     pub cause: String,
 }
 

@@ -7,61 +7,50 @@ use crate::omitempty::{duration, empty, nanoseconds};
 use crate::{ContainerSpec, Driver, NetworkAttachmentConfig, Platform, Resources};
 
 /// The spec of a service's tasks.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct TaskSpec {
-    #[serde(skip_serializing_if = "empty")]
     pub container_spec: Option<ContainerSpec>,
-    #[serde(skip_serializing_if = "empty")]
     pub resources: Option<Resources>,
     /// The policy for replacing exited tasks.
-    #[serde(skip_serializing_if = "empty")]
     pub restart_policy: Option<RestartPolicy>,
-    #[serde(skip_serializing_if = "empty")]
     pub placement: Option<Placement>,
-    #[serde(skip_serializing_if = "empty")]
     pub networks: Vec<NetworkAttachmentConfig>,
-    #[serde(skip_serializing_if = "empty")]
     pub log_driver: Option<Driver>,
     /// A counter, whose increase replaces all tasks.
+    #[serde_with(skip_apply)]
     pub force_update: u64,
     /// `container` in services; empty in tasks.
-    #[serde(skip_serializing_if = "empty")]
     pub runtime: String,
 }
 
 /// The restart policy of tasks; durations are in nanoseconds.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct RestartPolicy {
     /// `none`, `on-failure` or `any`; empty means `any`.
-    #[serde(skip_serializing_if = "empty")]
     pub condition: String,
     /// The delay before a replacement starts.
-    #[serde(skip_serializing_if = "empty")]
     pub delay: Option<i64>,
     /// The maximum of replacements within the window.
-    #[serde(skip_serializing_if = "empty")]
     pub max_attempts: Option<u64>,
     /// The time over which replacements are counted.
-    #[serde(skip_serializing_if = "empty")]
     pub window: Option<i64>,
 }
 
 /// The placement of tasks on nodes.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Placement {
     /// Expressions that a node must match.
-    #[serde(skip_serializing_if = "empty")]
     pub constraints: Vec<String>,
-    #[serde(skip_serializing_if = "empty")]
     pub preferences: Vec<Preference>,
     /// The maximum of tasks per node.
-    #[serde(skip_serializing_if = "empty")]
     pub max_replicas: u64,
     /// The supported platforms; a node must have one of them.
-    #[serde(skip_serializing_if = "empty")]
     pub platforms: Vec<Platform>,
 }
 

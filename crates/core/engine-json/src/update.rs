@@ -135,17 +135,14 @@ impl From<&model::Wait> for PendingUpdate {
 }
 
 /// The status of an update.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct UpdateStatus {
     /// The state, such as `updating`.
-    #[serde(skip_serializing_if = "empty")]
     pub state: String,
-    #[serde(skip_serializing_if = "empty")]
     pub started_at: Option<Time>,
-    #[serde(skip_serializing_if = "empty")]
     pub completed_at: Option<Time>,
-    #[serde(skip_serializing_if = "empty")]
     pub message: String,
 }
 

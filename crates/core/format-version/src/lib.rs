@@ -9,10 +9,8 @@
 
 pub mod record;
 
-use std::fmt;
-
 /// A format version. A binary reads data of its own version and of all earlier ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub struct FormatVersion(u32);
 
 impl FormatVersion {
@@ -66,12 +64,6 @@ impl FormatVersion {
 impl Default for FormatVersion {
     fn default() -> Self {
         Self::V1
-    }
-}
-
-impl fmt::Display for FormatVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

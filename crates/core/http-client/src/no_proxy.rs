@@ -2,7 +2,6 @@
 //!
 //! The parser of reqwest is not used: it knows no ports, and gives `.example.com` another meaning than Go.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -10,7 +9,8 @@ use ipnet::IpNet;
 use crate::host::split_port;
 
 /// The hosts that are reached without a proxy.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{text}")]
 pub struct NoProxy {
     text: String,
     rules: Vec<Rule>,
@@ -44,12 +44,6 @@ impl NoProxy {
     /// Returns `true` if the list has a host, which is in lower case. Names are not resolved.
     pub(crate) fn contains(&self, host: &str, port: u16) -> bool {
         self.rules.iter().any(|rule| rule.port.is_none_or(|only| only == port) && rule.hosts.contains(host))
-    }
-}
-
-impl fmt::Display for NoProxy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

@@ -1,10 +1,10 @@
 //! The role of a node in its certificate.
 
-use std::fmt;
 use std::str::FromStr;
 
 /// The role of a node, which its certificate grants.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, derive_more::Display)]
+#[display("{}", self.as_str())]
 pub enum Role {
     Worker,
     /// Runs tasks and takes part in consensus.
@@ -30,12 +30,6 @@ impl Role {
             Self::Worker => "worker",
             Self::Manager => "manager",
         }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

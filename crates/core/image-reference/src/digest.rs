@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 ///
 /// Content that Drover creates has SHA-256 digests, and only those are used between nodes. SHA-512 occurs in images of
 /// other tools.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}:{}", self.algorithm(), self.hex())]
 pub struct Digest(Hash);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -147,12 +148,6 @@ impl FromStr for Digest {
             Some(_) | None => None,
         };
         hash.map(Self).ok_or_else(|| ParseError::Malformed(text.to_owned()))
-    }
-}
-
-impl fmt::Display for Digest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.algorithm(), self.hex())
     }
 }
 

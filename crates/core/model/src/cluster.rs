@@ -184,18 +184,13 @@ impl Default for RaftSpec {
 }
 
 /// The certificate authority (CA) of the cluster.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("RootCa {{ certificate_pem: {certificate_pem:?}, .. }}")]
 pub struct RootCa {
     /// PEM.
     pub certificate_pem: String,
     /// PEM.
     pub key_pem: String,
-}
-
-impl std::fmt::Debug for RootCa {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RootCa").field("certificate_pem", &self.certificate_pem).finish_non_exhaustive()
-    }
 }
 
 /// A CA rotation in progress.
@@ -262,26 +257,16 @@ impl Cluster {
 }
 
 /// The key that unlocks the managers' encrypted state on disk, in its printed form.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
+#[debug("UnlockKey")]
 pub struct UnlockKey(pub String);
 
-impl std::fmt::Debug for UnlockKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("UnlockKey")
-    }
-}
-
 /// The tokens with which nodes join, one per role.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("JoinTokens")]
 pub struct JoinTokens {
     pub worker: String,
     pub manager: String,
-}
-
-impl std::fmt::Debug for JoinTokens {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("JoinTokens")
-    }
 }
 
 #[cfg(test)]

@@ -77,7 +77,8 @@ pub fn replaced_path(path: &str, id: VolumeId) -> String {
 }
 
 /// A request to a node about a standby copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum StandbyAction {
     /// Fails unless the copy can be activated now.
     Check,
@@ -93,10 +94,6 @@ impl StandbyAction {
 
     /// Returns the name in the API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Check => "check",
-            Self::Activate => "activate",
-            Self::Deactivate => "deactivate",
-        }
+        self.into()
     }
 }

@@ -1,6 +1,5 @@
 //! The exceptions that administrators make for a user with the role `deploy`.
 
-use std::fmt;
 use std::str::FromStr;
 
 use crate::Invalid;
@@ -8,7 +7,8 @@ use crate::Invalid;
 const VALUE_BYTES_MAX: usize = 255;
 
 /// The permission to use something outside of a user's stacks, written as `KIND=VALUE`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{}={value}", self.kind.as_str())]
 pub struct Grant {
     pub kind: GrantKind,
     /// A path, or a name in which `*` stands for any characters.
@@ -16,7 +16,8 @@ pub struct Grant {
 }
 
 /// What a grant allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum GrantKind {
     /// A bind mount with exactly this source: a path below it could be a symbolic link.
     Path,
@@ -36,15 +37,7 @@ impl GrantKind {
         [Self::Path, Self::Host, Self::Secret, Self::Config, Self::Network, Self::Alias, Self::Auth];
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Path => "path",
-            Self::Host => "host",
-            Self::Secret => "secret",
-            Self::Config => "config",
-            Self::Network => "network",
-            Self::Alias => "alias",
-            Self::Auth => "auth",
-        }
+        self.into()
     }
 }
 
@@ -83,12 +76,6 @@ fn check_path(path: &str) -> Result<(), Invalid> {
         return Ok(());
     }
     Err(Invalid::because("a granted path is absolute, has neither * nor placeholders, and may end with :ro"))
-}
-
-impl fmt::Display for Grant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.kind.as_str(), self.value)
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The origins from which the routes of a service take Traefik's middlewares.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use crate::ServiceSpec;
 
@@ -9,9 +8,11 @@ use crate::ServiceSpec;
 pub type MiddlewareBindings = BTreeMap<MiddlewareUse, MiddlewareOrigin>;
 
 /// A stack, or a service without one. It has no id, so that it can be removed and deployed again.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub enum MiddlewareOrigin {
+    #[display("stack {}", _0.escape_debug())]
     Stack(String),
+    #[display("service {_0}")]
     Service(String),
 }
 
@@ -31,14 +32,5 @@ impl MiddlewareOrigin {
     pub fn name(&self) -> &str {
         let (Self::Stack(name) | Self::Service(name)) = self;
         name
-    }
-}
-
-impl fmt::Display for MiddlewareOrigin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Stack(name) => write!(f, "stack {}", name.escape_debug()),
-            Self::Service(name) => write!(f, "service {name}"),
-        }
     }
 }

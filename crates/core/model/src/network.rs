@@ -1,7 +1,6 @@
 //! Networks of the cluster, and IPv4 subnets.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
@@ -52,7 +51,8 @@ impl Network {
 }
 
 /// A predefined network that exists on every node and that services may use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum PredefinedNetwork {
     /// The network namespace of the node.
     Host,
@@ -66,10 +66,7 @@ impl PredefinedNetwork {
 
     /// Returns its name.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Host => "host",
-            Self::Bridge => "bridge",
-        }
+        self.into()
     }
 
     /// Returns the id by which specs refer to it, the same in every cluster.
@@ -132,7 +129,8 @@ pub struct IpamPool {
 }
 
 /// An IPv4 subnet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{base}/{prefix}")]
 pub struct Subnet {
     /// The network address.
     pub base: Ipv4Addr,
@@ -304,12 +302,6 @@ impl IpamPool {
             }
             None => Ok(()),
         }
-    }
-}
-
-impl fmt::Display for Subnet {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.base, self.prefix)
     }
 }
 

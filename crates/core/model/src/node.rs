@@ -116,7 +116,8 @@ pub enum DrainMode {
 }
 
 /// The role of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Role {
     /// Runs tasks.
     Worker,
@@ -127,15 +128,13 @@ pub enum Role {
 impl Role {
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Worker => "worker",
-            Self::Manager => "manager",
-        }
+        self.into()
     }
 }
 
 /// The scheduling availability of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Availability {
     /// Accepts new tasks.
     Active,
@@ -148,11 +147,7 @@ pub enum Availability {
 impl Availability {
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Pause => "pause",
-            Self::Drain => "drain",
-        }
+        self.into()
     }
 }
 
@@ -169,7 +164,8 @@ pub struct NodeStatus {
 }
 
 /// The liveness of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum NodeState {
     /// No heartbeat was received since the current leader was elected.
     Unknown,
@@ -184,12 +180,7 @@ pub enum NodeState {
 impl NodeState {
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Unknown => "unknown",
-            Self::Down => "down",
-            Self::Ready => "ready",
-            Self::Disconnected => "disconnected",
-        }
+        self.into()
     }
 }
 

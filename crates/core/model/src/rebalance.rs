@@ -22,7 +22,8 @@ pub struct Rebalance {
 }
 
 /// The state of a rebalancing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum RebalanceState {
     Running,
     Completed,
@@ -49,11 +50,7 @@ impl Rebalance {
 impl RebalanceState {
     /// Returns the name used by the API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Completed => "completed",
-            Self::Failed => "failed",
-        }
+        self.into()
     }
 }
 

@@ -72,7 +72,8 @@ impl ReleaseKind {
 }
 
 /// What happens to a stack whose release fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum ReleaseFailureAction {
     Pause,
     Rollback,
@@ -84,10 +85,7 @@ impl ReleaseFailureAction {
     }
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Pause => "pause",
-            Self::Rollback => "rollback",
-        }
+        self.into()
     }
 }
 

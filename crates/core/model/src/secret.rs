@@ -1,7 +1,6 @@
 //! Secrets and configs: small files that the cluster distributes to tasks.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use crate::{Invalid, Labels, Meta, SecretId};
 
@@ -22,7 +21,8 @@ pub struct Secret {
 }
 
 /// The kind of a [`Secret`]. Each kind has its own namespace of names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.as_str())]
 pub enum SecretKind {
     /// Readable by tasks only.
     Secret,
@@ -42,14 +42,9 @@ pub struct SecretSpec {
 }
 
 /// The data of a secret or config, which is never printed.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
+#[debug("{} bytes", self.0.len())]
 pub struct SecretData(pub Vec<u8>);
-
-impl fmt::Debug for SecretData {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
-    }
-}
 
 impl SecretKind {
     /// Both kinds.
@@ -77,12 +72,6 @@ impl SecretKind {
             Self::Secret => "/run/secrets/",
             Self::Config => "/",
         }
-    }
-}
-
-impl fmt::Display for SecretKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

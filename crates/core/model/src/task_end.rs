@@ -3,7 +3,8 @@
 use crate::{Task, TaskState};
 
 /// The cause of a task's end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum EndCause {
     /// Its program has exited or crashed.
     Exit,
@@ -57,22 +58,7 @@ impl EndCause {
 
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Exit => "exit",
-            Self::OutOfMemory => "out-of-memory",
-            Self::Unhealthy => "unhealthy",
-            Self::ImageUnavailable => "image-unavailable",
-            Self::CredentialsRefused => "credentials-refused",
-            Self::NotExecutable => "not-executable",
-            Self::UnknownUser => "unknown-user",
-            Self::MissingBindSource => "missing-bind-source",
-            Self::HostPortInUse => "host-port-in-use",
-            Self::StartFailed => "start-failed",
-            Self::User => "user",
-            Self::Cluster => "cluster",
-            Self::Fenced => "fenced",
-            Self::HostShutdown => "host-shutdown",
-        }
+        self.into()
     }
 }
 

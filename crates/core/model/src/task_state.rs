@@ -1,8 +1,9 @@
 //! The task state machine, for observed and desired states.
 
 /// The state of a task. The observed state only moves forward; the numbers are Swarm's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 #[repr(u16)]
+#[strum(serialize_all = "lowercase")]
 pub enum TaskState {
     /// Created, without addresses.
     New = 0,
@@ -80,22 +81,7 @@ impl TaskState {
 
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::New => "new",
-            Self::Pending => "pending",
-            Self::Assigned => "assigned",
-            Self::Accepted => "accepted",
-            Self::Preparing => "preparing",
-            Self::Ready => "ready",
-            Self::Starting => "starting",
-            Self::Running => "running",
-            Self::Complete => "complete",
-            Self::Shutdown => "shutdown",
-            Self::Failed => "failed",
-            Self::Rejected => "rejected",
-            Self::Remove => "remove",
-            Self::Orphaned => "orphaned",
-        }
+        self.into()
     }
 }
 

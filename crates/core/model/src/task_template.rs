@@ -65,11 +65,6 @@ impl TaskTemplate {
 
 /// Registry credentials, encoded as clients send them. They are never printed, and no node writes them to disk
 /// outside of the log.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("RegistryAuth")]
 pub struct RegistryAuth(pub String);
-
-impl std::fmt::Debug for RegistryAuth {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("RegistryAuth")
-    }
-}

@@ -166,7 +166,8 @@ impl Service {
 }
 
 /// The reaction to too many failed tasks during an update.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum FailureAction {
     /// Pauses the update until the user acts.
     Pause,
@@ -178,16 +179,13 @@ pub enum FailureAction {
 
 impl FailureAction {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Pause => "pause",
-            Self::Continue => "continue",
-            Self::Rollback => "rollback",
-        }
+        self.into()
     }
 }
 
 /// The order in which an update stops the old task and starts the new one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum UpdateOrder {
     /// The old task stops before the new one starts.
     StopFirst,
@@ -197,10 +195,7 @@ pub enum UpdateOrder {
 
 impl UpdateOrder {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::StopFirst => "stop-first",
-            Self::StartFirst => "start-first",
-        }
+        self.into()
     }
 }
 

@@ -51,7 +51,8 @@ pub struct UserEdit {
 }
 
 /// The role of a user. Each includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum UserRole {
     /// Reads everything except secrets.
     View,
@@ -65,11 +66,7 @@ impl UserRole {
     pub const ALL: [Self; 3] = [Self::View, Self::Deploy, Self::Admin];
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::View => "view",
-            Self::Deploy => "deploy",
-            Self::Admin => "admin",
-        }
+        self.into()
     }
 }
 

@@ -1,14 +1,13 @@
 //! A route and its parts. They are also sent to the proxy's process as JSON, so that the serialized names must stay.
 
-use std::fmt;
-
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::{BoundSet, Condition, HTTP_PORT, HTTPS_PORT, Policy};
 
 /// The requests that go to one port of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, derive_more::Display)]
+#[display("{}://{host}{}", self.scheme.as_str(), self.path.path)]
 pub struct Route {
     pub scheme: Scheme,
     #[serde(alias = "conditional_host", alias = "bound_host")]
@@ -43,7 +42,7 @@ pub enum Scheme {
 }
 
 /// A host name in lower case, `*.NAME` for one further label, or `*` for any host.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 pub struct Host(pub(crate) String);
 
 /// The paths of a route.
@@ -164,12 +163,6 @@ impl Serialize for Route {
     }
 }
 
-impl fmt::Display for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}{}", self.scheme.as_str(), self.host, self.path.path)
-    }
-}
-
 impl Scheme {
     pub fn as_str(self) -> &'static str {
         match self {
@@ -232,12 +225,6 @@ impl Host {
     pub fn includes(&self, name: &str) -> bool {
         let parent = name.split_once('.').map(|(_, parent)| parent);
         self.0 == name || self.0 == Self::ANY || parent.is_some() && self.0.strip_prefix("*.") == parent
-    }
-}
-
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

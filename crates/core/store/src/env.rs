@@ -1,11 +1,12 @@
 //! The environment of a decision.
 
-use std::fmt;
 use std::time::Duration;
 
 use model::{NodeId, Task, Timestamp};
 
 /// The inputs of decisions that are not stored. They are arguments, so that tests are deterministic.
+#[derive(derive_more::Debug)]
+#[debug("Env {{ now: {now:?}, .. }}")]
 pub struct Env<'a> {
     pub now: Timestamp,
     /// Returns 128 random bits.
@@ -26,11 +27,5 @@ impl<'a> Env<'a> {
     /// Returns `true` if the node of a task has been silent since before this time, so that its status may be outdated.
     pub fn is_stale(&self, task: &Task, time: Timestamp) -> bool {
         task.node.and_then(self.silent_since).is_some_and(|since| since < time)
-    }
-}
-
-impl fmt::Debug for Env<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Env").field("now", &self.now).finish_non_exhaustive()
     }
 }

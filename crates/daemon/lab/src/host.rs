@@ -84,10 +84,12 @@ impl LabHost {
 }
 
 /// The state of a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum HostState {
     Running,
     /// The host is up, but its daemon does not run.
+    #[strum(serialize = "no daemon")]
     NoDaemon,
     /// All processes are frozen.
     Paused,
@@ -97,12 +99,7 @@ pub enum HostState {
 
 impl HostState {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::NoDaemon => "no daemon",
-            Self::Paused => "paused",
-            Self::Down => "down",
-        }
+        self.into()
     }
 }
 

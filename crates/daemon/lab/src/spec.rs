@@ -1,6 +1,5 @@
 //! The specification of a lab.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::{Component, Path, PathBuf};
 
@@ -48,26 +47,16 @@ pub enum Role {
 }
 
 /// A completed step of an operation, to be shown to the user.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Progress {
+    #[display("subnet {_0}/24")]
     Subnet(Ipv4Addr),
     /// A host is up. Its daemon is not started yet.
-    HostUp {
-        host: String,
-        address: Ipv4Addr,
-    },
+    #[display("{host} up at {address}")]
+    HostUp { host: String, address: Ipv4Addr },
     /// A host and all of its processes were removed.
+    #[display("{_0} removed")]
     HostRemoved(String),
-}
-
-impl fmt::Display for Progress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Subnet(subnet) => write!(f, "subnet {subnet}/24"),
-            Self::HostUp { host, address } => write!(f, "{host} up at {address}"),
-            Self::HostRemoved(host) => write!(f, "{host} removed"),
-        }
-    }
 }
 
 /// Returns the default directory of a lab.

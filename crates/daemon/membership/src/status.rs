@@ -24,7 +24,8 @@ pub struct Membership {
 }
 
 /// The state of a host's cluster membership.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum LocalState {
     /// The host is not part of a cluster.
     Inactive,
@@ -41,12 +42,6 @@ pub enum LocalState {
 impl LocalState {
     /// Returns the name of the state in the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Inactive => "inactive",
-            Self::Pending => "pending",
-            Self::Active => "active",
-            Self::Locked => "locked",
-            Self::Error => "error",
-        }
+        self.into()
     }
 }

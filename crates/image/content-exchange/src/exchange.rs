@@ -31,7 +31,8 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Access to the content of other nodes. Clones share the same state.
 ///
 /// While the host is not part of a cluster, there is no content to find.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("ContentExchange")]
 pub struct ContentExchange {
     connection: Arc<Mutex<Option<Connection>>>,
 }
@@ -190,12 +191,6 @@ impl Connection {
                 return;
             }
         }
-    }
-}
-
-impl std::fmt::Debug for ContentExchange {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ContentExchange")
     }
 }
 

@@ -1,7 +1,8 @@
 //! Credentials for a registry.
 
 /// Credentials for one registry (Docker's `AuthConfig`). Each field may be empty.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, derive_more::Debug)]
+#[debug("Auth {{ username: {username:?}, .. }}")]
 pub struct Auth {
     /// Empty if a token is used instead.
     pub username: String,
@@ -17,11 +18,5 @@ impl Auth {
     /// Returns `true` if there are no credentials, so that requests are anonymous.
     pub fn is_anonymous(&self) -> bool {
         self.username.is_empty() && self.identity_token.is_empty() && self.registry_token.is_empty()
-    }
-}
-
-impl std::fmt::Debug for Auth {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Auth").field("username", &self.username).finish_non_exhaustive()
     }
 }

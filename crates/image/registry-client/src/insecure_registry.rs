@@ -1,6 +1,5 @@
 //! Insecure registries: those that may have any certificate, or use plain HTTP.
 
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
@@ -8,11 +7,13 @@ use http_client::split_port;
 use ipnet::IpNet;
 
 /// An entry of the list of insecure registries.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum InsecureRegistry {
     /// `HOST:PORT`, or `HOST` for all its ports; in lower case.
+    #[display("{_0}")]
     Host(String),
     /// The registries with an address in a network.
+    #[display("{_0}")]
     Network(IpNet),
 }
 
@@ -83,15 +84,6 @@ impl FromStr for InsecureRegistry {
             Ok(Self::Host(bare.to_owned()))
         } else {
             Err(ParseError)
-        }
-    }
-}
-
-impl fmt::Display for InsecureRegistry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Host(host) => host.fmt(f),
-            Self::Network(network) => network.fmt(f),
         }
     }
 }

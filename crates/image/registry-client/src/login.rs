@@ -10,18 +10,13 @@ use crate::retry::RetryPolicy;
 use crate::token::TokenRequest;
 
 /// The result of a successful login.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Login {{ status: {status:?}, .. }}")]
 pub struct Login {
     /// The message for the user.
     pub status: String,
     /// A token to store instead of the password, if the registry's token server issued one.
     pub identity_token: Option<String>,
-}
-
-impl std::fmt::Debug for Login {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Login").field("status", &self.status).finish_non_exhaustive()
-    }
 }
 
 /// Verifies credentials with a registry.

@@ -1,12 +1,11 @@
 //! The addresses of registry mirrors.
 
-use std::fmt;
 use std::str::FromStr;
 
 use reqwest::Url;
 
 /// The URL of a mirror, below which `v2/` is its API.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub struct Mirror(Url);
 
 /// An error of parsing the URL of a mirror.
@@ -33,12 +32,6 @@ impl FromStr for Mirror {
         let path = url.path().trim_end_matches('/');
         url.set_path(&format!("{}/", path.strip_suffix("/v2").unwrap_or(path)));
         Ok(Self(url))
-    }
-}
-
-impl fmt::Display for Mirror {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

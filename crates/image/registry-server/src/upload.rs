@@ -1,6 +1,5 @@
 //! Uploads in progress. They survive disconnects and restarts.
 
-use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -19,7 +18,7 @@ use crate::blocking::run_blocking;
 const HASH_BUFFER_BYTES: usize = 256 << 10;
 
 /// The id of an upload: 32 hex digits, chosen at random.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, derive_more::Display)]
 pub(crate) struct UploadId(String);
 
 impl UploadId {
@@ -38,12 +37,6 @@ impl FromStr for UploadId {
         } else {
             Err(BlobError::UnknownUpload(text.to_owned()))
         }
-    }
-}
-
-impl fmt::Display for UploadId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

@@ -37,7 +37,8 @@ impl std::fmt::Display for Replica<'_> {
 }
 
 /// The status of a copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum VolumeCopyStatus {
     Bound,
     /// It is bound, and its node has not reported it yet.
@@ -49,23 +50,17 @@ pub enum VolumeCopyStatus {
     /// It has no files, and no replica is bound to it.
     Empty,
     /// An unfinished move has left it behind.
+    #[strum(serialize = "unfinished move")]
     UnfinishedMove,
     /// Its files are on another file system.
+    #[strum(serialize = "mount options")]
     MountOptions,
 }
 
 impl VolumeCopyStatus {
     /// Returns the name that users see.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Bound => "bound",
-            Self::Pending => "pending",
-            Self::Lost => "lost",
-            Self::Unbound => "unbound",
-            Self::Empty => "empty",
-            Self::UnfinishedMove => "unfinished move",
-            Self::MountOptions => "mount options",
-        }
+        self.into()
     }
 }
 

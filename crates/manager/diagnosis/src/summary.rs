@@ -9,7 +9,8 @@ use crate::restart::is_periodic;
 use crate::{listener, placement};
 
 /// The state of a service or job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum ServiceState {
     Healthy,
     /// Replicas start, or are updated.
@@ -36,20 +37,7 @@ pub enum ServiceState {
 impl ServiceState {
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Healthy => "healthy",
-            Self::Deploying => "deploying",
-            Self::Degraded => "degraded",
-            Self::Crashing => "crashing",
-            Self::Unreachable => "unreachable",
-            Self::Pending => "pending",
-            Self::Stopped => "stopped",
-            Self::Running => "running",
-            Self::Completed => "completed",
-            Self::Failed => "failed",
-            Self::Scheduled => "scheduled",
-            Self::Paused => "paused",
-        }
+        self.into()
     }
 }
 

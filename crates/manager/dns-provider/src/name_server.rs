@@ -1,8 +1,8 @@
 //! Messages to a name server. They use TCP, which needs neither retransmission nor a check of the sender.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use std::{fmt, io};
 
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RData, RecordType};
@@ -15,7 +15,7 @@ const PORT_DEFAULT: u16 = 53;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The address of a name server, as `HOST:PORT`.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Display)]
 pub(crate) struct NameServer(String);
 
 impl NameServer {
@@ -70,12 +70,6 @@ impl NameServer {
             }
         }
         Err(Error::NoZone { server: self.to_string(), name: name.to_owned() })
-    }
-}
-
-impl fmt::Display for NameServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

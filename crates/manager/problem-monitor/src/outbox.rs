@@ -19,7 +19,8 @@ pub struct Notification {
     pub problem: Problem,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Action {
     Open,
     /// A warning has become critical.
@@ -29,11 +30,7 @@ pub enum Action {
 
 impl Action {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Escalate => "escalate",
-            Self::Close => "close",
-        }
+        self.into()
     }
 }
 

@@ -54,15 +54,11 @@ pub(crate) struct Claim {
 pub(crate) type Rank = (u32, u32);
 
 /// An iteration over the nodes that are not members of the current group, least loaded first.
+#[derive(derive_more::Debug)]
+#[debug("LoadOrder {{ last_indexed: {last_indexed:?}, .. }}")]
 pub(crate) struct LoadOrder<'a> {
     new_nodes: Peekable<Box<dyn Iterator<Item = Load> + 'a>>,
     last_indexed: Option<Load>,
-}
-
-impl std::fmt::Debug for LoadOrder<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LoadOrder").field("last_indexed", &self.last_indexed).finish_non_exhaustive()
-    }
 }
 
 impl LoadOrder<'_> {

@@ -1,24 +1,19 @@
 //! Tells the queries of a health check from those of the container's program, by the process that has the socket.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, fs};
 
 use crate::message::Transport;
 
 /// The properties by which the processes of a container's health check are recognized.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("HealthCheck {{ variable: {variable:?}, .. }}")]
 pub struct HealthCheck {
     /// Returns the PIDs of the container.
     pub processes: Arc<dyn Fn() -> Vec<i32> + Send + Sync>,
     /// An entry of their environment, as `NAME=VALUE`.
     pub variable: &'static str,
-}
-
-impl fmt::Debug for HealthCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HealthCheck").field("variable", &self.variable).finish_non_exhaustive()
-    }
 }
 
 impl HealthCheck {

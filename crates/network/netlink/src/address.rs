@@ -1,6 +1,5 @@
 //! IPv4 prefixes and MAC addresses.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
@@ -8,7 +7,8 @@ use std::str::FromStr;
 pub type Mac = [u8; 6];
 
 /// An IPv4 address with its prefix length, such as `10.0.1.7/24`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{address}/{prefix}")]
 pub struct Ipv4Net {
     address: Ipv4Addr,
     prefix: u8,
@@ -55,12 +55,6 @@ impl Ipv4Net {
     /// Returns the netmask in host byte order.
     pub fn mask(self) -> u32 {
         u32::MAX.checked_shl(32 - u32::from(self.prefix)).unwrap_or(0)
-    }
-}
-
-impl fmt::Display for Ipv4Net {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.prefix)
     }
 }
 

@@ -1,6 +1,5 @@
 //! The differences between desired and actual state of this host's networks, as text for users. Pure.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 
 use netlink::Differences;
@@ -13,24 +12,17 @@ use crate::plan::{OverlayState, VxlanDevice};
 use crate::{Difference, Error, Ipv4Net, Ipv6Interface, Ipv6Net, Mac};
 
 /// The owner of a difference.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub enum Subject {
     /// The host itself: its own bridges and its packet filter.
+    #[display("this host")]
     Host,
     /// A network, by its id.
+    #[display("network {_0}")]
     Network(String),
     /// A container, by its id.
+    #[display("container {_0}")]
     Container(String),
-}
-
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Subject::Host => write!(f, "this host"),
-            Subject::Network(id) => write!(f, "network {id}"),
-            Subject::Container(id) => write!(f, "container {id}"),
-        }
-    }
 }
 
 /// The reaction to differences.

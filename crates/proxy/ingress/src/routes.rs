@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
@@ -22,7 +21,8 @@ use crate::{
 };
 
 /// The routes of the last table, shared by all worker threads.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Routes {{ .. }}")]
 pub(crate) struct Routes {
     pub(crate) trust: Trust,
     pub(crate) health: Health,
@@ -235,12 +235,6 @@ impl Sources {
             named: self.named.clone(),
             tls_services: self.tls_services.clone(),
         }
-    }
-}
-
-impl fmt::Debug for Routes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Routes").finish_non_exhaustive()
     }
 }
 

@@ -1,7 +1,6 @@
 //! The certificates of all hosts, and the responses to ACME challenges. They are in memory only.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use imbl::HashMap;
@@ -25,14 +24,9 @@ static DEFAULT: LazyLock<Option<Arc<ServerConfig>>> =
     LazyLock::new(|| generate::default_certificate().ok().map(|key| Arc::new(server_config(key))));
 
 /// A certificate chain and its key, which are never printed.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize, derive_more::Debug)]
+#[debug("Pem")]
 pub struct Pem(pub String);
-
-impl fmt::Debug for Pem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Pem")
-    }
-}
 
 /// What a node has for a host. It is also sent to the proxy's process as JSON, so that the serialized names must stay.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use crate::{Hierarchies, Scope, systemd};
 
 /// The way in which the cgroups of containers are created.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Driver {
     /// Directly in the cgroup file system.
     #[default]
@@ -23,10 +24,7 @@ impl Driver {
 
     /// Returns the name that Docker uses.
     pub fn name(self) -> &'static str {
-        match self {
-            Driver::Cgroupfs => "cgroupfs",
-            Driver::Systemd => "systemd",
-        }
+        self.into()
     }
 
     /// Returns the parent of containers' cgroups if none is configured.

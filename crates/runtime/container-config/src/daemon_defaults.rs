@@ -28,7 +28,8 @@ pub struct DaemonDefaults {
 }
 
 /// What the sources of bind mounts in `/var/lib/docker` mean on a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum DockerPaths {
     /// The paths of the host.
     Host,
@@ -39,10 +40,7 @@ pub enum DockerPaths {
 impl DockerPaths {
     /// Returns the value of the setting.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Host => "host",
-            Self::Drover => "drover",
-        }
+        self.into()
     }
 
     /// Parses a value of the setting.

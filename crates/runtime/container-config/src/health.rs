@@ -125,7 +125,8 @@ pub fn validate(check: &Healthcheck) -> Result<(), Error> {
 }
 
 /// The health status of a container.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Status {
     /// There is no health check.
     None,
@@ -140,12 +141,7 @@ pub enum Status {
 impl Status {
     /// Returns the status as written in the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Status::None => "none",
-            Status::Starting => "starting",
-            Status::Healthy => "healthy",
-            Status::Unhealthy => "unhealthy",
-        }
+        self.into()
     }
 }
 

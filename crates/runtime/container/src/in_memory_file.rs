@@ -3,7 +3,6 @@
 //! The host keeps them in a tmpfs until the container's program runs. After that only the container's bind mounts
 //! refer to them, so the kernel frees them when the container exits for any reason.
 
-use std::fmt;
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _, chown};
@@ -20,7 +19,8 @@ use crate::{Containers, Error};
 const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// A file in a container that exists only in memory.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("InMemoryFile {{ target: {target:?}, .. }}")]
 pub struct InMemoryFile {
     /// The absolute path in the container.
     pub target: PathBuf,
@@ -29,12 +29,6 @@ pub struct InMemoryFile {
     pub gid: u32,
     /// The permission bits.
     pub mode: u32,
-}
-
-impl fmt::Debug for InMemoryFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InMemoryFile").field("target", &self.target).finish_non_exhaustive()
-    }
 }
 
 /// Files and variables for one run of a container, which are in no stored specification.

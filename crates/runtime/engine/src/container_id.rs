@@ -1,7 +1,6 @@
 //! The ID of a container.
 
 use std::borrow::Borrow;
-use std::fmt;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The complete ID of a container, as opposed to the name or prefix by which a user refers to it.
 ///
 /// It dereferences to its text, which is the key of the container's files, cgroup, namespace and volumes.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
 pub struct ContainerId(String);
 
@@ -37,11 +36,5 @@ impl Deref for ContainerId {
 impl Borrow<str> for ContainerId {
     fn borrow(&self) -> &str {
         &self.0
-    }
-}
-
-impl fmt::Display for ContainerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

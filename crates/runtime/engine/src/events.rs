@@ -138,7 +138,8 @@ pub struct EventSubject {
     attributes: Labels,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 enum ObjectKind {
     Container,
     Image,
@@ -148,12 +149,7 @@ enum ObjectKind {
 
 impl ObjectKind {
     fn as_str(self) -> &'static str {
-        match self {
-            ObjectKind::Container => "container",
-            ObjectKind::Image => "image",
-            ObjectKind::Volume => "volume",
-            ObjectKind::Network => "network",
-        }
+        self.into()
     }
 }
 

@@ -21,7 +21,8 @@ pub struct Arguments {
 }
 
 /// The role of joining nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub(super) enum Role {
     /// Runs tasks
     Worker,
@@ -31,10 +32,7 @@ pub(super) enum Role {
 
 impl Role {
     fn name(self) -> &'static str {
-        match self {
-            Self::Worker => "worker",
-            Self::Manager => "manager",
-        }
+        self.into()
     }
 }
 

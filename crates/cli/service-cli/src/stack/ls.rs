@@ -52,13 +52,16 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 /// The state of the replicas and the update of a service. A stack has the greatest one of its services.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 enum State {
     Idle,
     Running,
+    #[strum(serialize = "rolled back")]
     RolledBack,
     Degraded,
     Updating,
+    #[strum(serialize = "update failed")]
     UpdateFailed,
 }
 
@@ -78,14 +81,7 @@ impl State {
     }
 
     fn as_str(self) -> &'static str {
-        match self {
-            Self::Idle => "idle",
-            Self::Running => "running",
-            Self::RolledBack => "rolled back",
-            Self::Degraded => "degraded",
-            Self::Updating => "updating",
-            Self::UpdateFailed => "update failed",
-        }
+        self.into()
     }
 }
 

@@ -3,10 +3,11 @@
 use crate::{Descriptor, GraphDriver, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::container::omitempty::{empty, null_if_empty};
+use crate::container::omitempty::null_if_empty;
 use crate::container::{Config, HostConfig, MountPoint, NetworkSettings, State};
 
 /// The complete description of a container.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Inspect {
@@ -45,15 +46,12 @@ pub struct Inspect {
     pub host_config: HostConfig,
     pub graph_driver: GraphDriver,
     /// The size of the writable layer in bytes, only if requested.
-    #[serde(skip_serializing_if = "empty")]
     pub size_rw: Option<i64>,
     /// The total size of the image and the writable layer in bytes, only if requested.
-    #[serde(skip_serializing_if = "empty")]
     pub size_root_fs: Option<i64>,
     pub mounts: Vec<MountPoint>,
     pub config: Config,
     pub network_settings: NetworkSettings,
     /// The manifest of the image; `None` if the image has been removed.
-    #[serde(skip_serializing_if = "empty")]
     pub image_manifest_descriptor: Option<Descriptor>,
 }

@@ -40,12 +40,11 @@ pub struct Stats {
 }
 
 /// The number of processes and threads.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PidsStats {
-    #[serde(skip_serializing_if = "empty")]
     pub current: u64,
-    #[serde(skip_serializing_if = "empty")]
     pub limit: u64,
 }
 
@@ -137,24 +136,20 @@ pub struct ThrottlingData {
 }
 
 /// Memory statistics.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemoryStats {
     /// The current usage in bytes, including the page cache.
-    #[serde(skip_serializing_if = "empty")]
     pub usage: u64,
     /// The maximum usage in bytes; only with cgroups of version 1.
-    #[serde(skip_serializing_if = "empty")]
     pub max_usage: u64,
     /// The counters of `memory.stat`. Clients subtract `total_inactive_file` (version 1) or `inactive_file` (version
     /// 2) from the usage.
-    #[serde(skip_serializing_if = "empty")]
     pub stats: BTreeMap<String, u64>,
     /// How often the limit was reached; only with cgroups of version 1.
-    #[serde(skip_serializing_if = "empty")]
     pub failcnt: u64,
     /// The limit in bytes: the container's, or the total memory of the host.
-    #[serde(skip_serializing_if = "empty")]
     pub limit: u64,
 }
 

@@ -9,6 +9,7 @@ use crate::container::omitempty::empty;
 use crate::container::{EndpointSettings, Health, MountPoint};
 
 /// The description of a container in a list.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Summary {
@@ -21,7 +22,6 @@ pub struct Summary {
     #[serde(rename = "ImageID")]
     pub image_id: String,
     /// The manifest of the image; `None` if the image has been removed.
-    #[serde(skip_serializing_if = "empty")]
     pub image_manifest_descriptor: Option<Descriptor>,
     pub command: String,
     /// The creation time in seconds since the Unix epoch.
@@ -40,7 +40,6 @@ pub struct Summary {
     pub status: String,
     pub host_config: SummaryHostConfig,
     /// Since API 1.52.
-    #[serde(skip_serializing_if = "empty")]
     pub health: Option<SummaryHealth>,
     pub network_settings: SummaryNetworks,
     pub mounts: Vec<MountPoint>,
@@ -83,13 +82,12 @@ pub struct Port {
 }
 
 /// The part of [`HostConfig`](crate::container::HostConfig) that is included in lists.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct SummaryHostConfig {
-    #[serde(skip_serializing_if = "empty")]
     pub network_mode: String,
     /// Metadata for the OCI runtime.
-    #[serde(skip_serializing_if = "empty")]
     pub annotations: Labels,
 }
 

@@ -60,19 +60,16 @@ pub struct VolumeList {
 }
 
 /// The request to create a volume.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "empty")])]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct VolumeBody {
     /// The driver; empty means `local`.
-    #[serde(skip_serializing_if = "empty")]
     pub driver: String,
     /// The options of the driver.
-    #[serde(skip_serializing_if = "empty")]
     pub driver_opts: Labels,
-    #[serde(skip_serializing_if = "empty")]
     pub labels: Labels,
     /// The name; empty creates an anonymous volume.
-    #[serde(skip_serializing_if = "empty")]
     pub name: String,
 }
 

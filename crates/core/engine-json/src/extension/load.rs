@@ -63,19 +63,16 @@ pub struct ProxyLoad {
 }
 
 /// The load of a task. Values that were not measured are absent.
+#[serde_with::skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct TaskLoad {
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<f64>,
     /// The connections to any port that await a response, or carry data.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub active_connections: Option<u64>,
     /// Set if a client has just sent data to any port.
     pub is_receiving: bool,
     /// The number of busy CPUs.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<f64>,
 }

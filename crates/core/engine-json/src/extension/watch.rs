@@ -3,32 +3,26 @@
 use serde::{Deserialize, Serialize};
 
 /// A message of `/drover/watch`: a complete state, or the objects that changed since the previous message.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "is_default")])]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct WatchEvent {
     /// Milliseconds since 1970-01-01 UTC.
+    #[serde_with(skip_apply)]
     pub time: i64,
     /// The message has all objects, and replaces earlier ones.
-    #[serde(skip_serializing_if = "is_default")]
     pub is_snapshot: bool,
     /// The id of the leader; absent if it is unknown or has not changed.
-    #[serde(skip_serializing_if = "is_default")]
     pub leader: Option<String>,
     /// The version up to which all nodes have applied network changes: a running task with a version up to this one
     /// receives traffic from all nodes. Absent if it has not changed.
-    #[serde(skip_serializing_if = "is_default")]
     pub applied_version: Option<u64>,
-    #[serde(skip_serializing_if = "is_default")]
     pub nodes: Vec<NodeEntry>,
-    #[serde(skip_serializing_if = "is_default")]
     pub services: Vec<ServiceEntry>,
-    #[serde(skip_serializing_if = "is_default")]
     pub tasks: Vec<TaskEntry>,
     /// The ids of removed objects.
-    #[serde(skip_serializing_if = "is_default")]
     pub removed: Vec<String>,
     /// All problems, and the state of the quorum; absent if neither has changed.
-    #[serde(skip_serializing_if = "is_default")]
     pub problems: Option<problem::ProblemList>,
 }
 
@@ -69,44 +63,40 @@ pub struct NodeEntry {
 }
 
 /// A service.
+#[serde_with::apply(_ => #[serde(skip_serializing_if = "is_default")])]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ServiceEntry {
     #[serde(rename = "ID")]
+    #[serde_with(skip_apply)]
     pub id: String,
+    #[serde_with(skip_apply)]
     pub name: String,
     /// The stack; empty if it belongs to none.
-    #[serde(skip_serializing_if = "is_default")]
     pub stack: String,
     /// `replicated`, `global`, `replicated-job` or `global-job`.
+    #[serde_with(skip_apply)]
     pub mode: String,
     /// The desired number of replicas, or of completions of a job; absent for a global service and a scheduled job.
-    #[serde(skip_serializing_if = "is_default")]
     pub replicas: Option<u64>,
+    #[serde_with(skip_apply)]
     pub image: String,
     /// The version of the task template, which new tasks have.
+    #[serde_with(skip_apply)]
     pub spec_version: u32,
-    #[serde(skip_serializing_if = "is_default")]
     pub ports: Vec<PortEntry>,
     /// The state of the last update or rollback, as in the Engine API; empty if there was none.
-    #[serde(skip_serializing_if = "is_default")]
     pub update_state: String,
-    #[serde(skip_serializing_if = "is_default")]
     pub update_message: String,
     /// The service has a former specification for a rollback.
-    #[serde(skip_serializing_if = "is_default")]
     pub has_previous: bool,
     /// `scheduled`, `schedule_paused` or `last_run_failed`; empty without a schedule.
-    #[serde(skip_serializing_if = "is_default")]
     pub schedule_state: String,
     /// The state in one word, such as `healthy` or `crashing`; empty in past states.
-    #[serde(skip_serializing_if = "is_default")]
     pub state: String,
     /// The restarts of its replicas since their last update.
-    #[serde(skip_serializing_if = "is_default")]
     pub restarts: u64,
     /// The end of a job or of its last run, in milliseconds since 1970-01-01 UTC.
-    #[serde(skip_serializing_if = "is_default")]
     pub finished_at: Option<i64>,
 }
 

@@ -77,7 +77,7 @@ impl BackupOptions {
 }
 
 /// A cron expression in UTC; `@daily` by default.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub struct BackupSchedule(Expression);
 
 impl BackupSchedule {
@@ -101,12 +101,6 @@ impl FromStr for BackupSchedule {
             return Err(Invalid::because("the schedules of backups are in UTC: remove the time zone"));
         }
         Expression::from_str(text).map(Self).map_err(|error| Invalid::because(error.to_string()))
-    }
-}
-
-impl fmt::Display for BackupSchedule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
     }
 }
 

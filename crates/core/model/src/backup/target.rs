@@ -22,7 +22,8 @@ pub struct BackupTarget {
 }
 
 /// A passphrase or a secret access key.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("BackupSecret")]
 pub struct BackupSecret(pub String);
 
 /// What a cluster may do with its target.
@@ -201,11 +202,5 @@ impl fmt::Display for TargetLocation {
             Self::S3(it) if it.prefix.is_empty() => write!(f, "s3://{}", it.bucket),
             Self::S3(it) => write!(f, "s3://{}/{}", it.bucket, it.prefix),
         }
-    }
-}
-
-impl fmt::Debug for BackupSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("BackupSecret")
     }
 }

@@ -1,7 +1,6 @@
 //! The settings of autoscaling.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use super::Reader;
@@ -29,14 +28,16 @@ pub struct AutoscaleSettings {
 }
 
 /// The inclusive range of the number of replicas. `max` is at least 1, and at least `min`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{min}..{max}")]
 pub struct ReplicaBounds {
     pub min: u64,
     pub max: u64,
 }
 
 /// A measure of the load of a service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum LoadSignal {
     /// HTTP requests in flight or queued.
     Requests,
@@ -70,12 +71,7 @@ impl LoadSignal {
     }
 
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Requests => "requests",
-            Self::Connections => "connections",
-            Self::Cpu => "cpu",
-            Self::Memory => "memory",
-        }
+        self.into()
     }
 }
 
@@ -86,12 +82,6 @@ impl AutoscaleSettings {
     /// Returns `true` if proxies hold requests and connections while the service has no replica.
     pub fn scales_from_zero(&self) -> bool {
         self.bounds.is_some_and(|bounds| bounds.min == 0)
-    }
-}
-
-impl fmt::Display for ReplicaBounds {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}..{}", self.min, self.max)
     }
 }
 

@@ -29,7 +29,8 @@ pub struct JobSchedule {
 }
 
 /// The policy for a run that is due before the previous one has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum OverlapPolicy {
     #[default]
     Skip,
@@ -39,11 +40,7 @@ pub enum OverlapPolicy {
 
 impl OverlapPolicy {
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Skip => "skip",
-            Self::Queue => "queue",
-            Self::Replace => "replace",
-        }
+        self.into()
     }
 
     fn parse(text: &str) -> Option<Self> {

@@ -1,7 +1,8 @@
 //! The formats of notifications.
 
 /// The kind of receiver for which the requests to the webhook are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum WebhookFormat {
     #[default]
     Json,
@@ -16,13 +17,7 @@ impl WebhookFormat {
 
     /// Returns the value of the setting.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Json => "json",
-            Self::Slack => "slack",
-            Self::Discord => "discord",
-            Self::Ntfy => "ntfy",
-            Self::Alertmanager => "alertmanager",
-        }
+        self.into()
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {

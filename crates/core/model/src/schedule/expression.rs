@@ -1,6 +1,5 @@
 //! Cron expressions.
 
-use std::fmt;
 use std::str::FromStr;
 
 use croner::Cron;
@@ -25,7 +24,8 @@ const FIELDS: [(&str, &str); 6] = [
 const FIELD_SIZES: [u32; FIELDS.len()] = [60, 60, 24, 31, 12, 7];
 
 /// Five fields, six with the second first, a descriptor such as `@daily`, or `@every` with a duration.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{text}")]
 pub struct Expression {
     /// With single spaces between the fields.
     text: String,
@@ -142,12 +142,6 @@ impl FromStr for Expression {
         let expression = Self { text, kind };
         expression.next_after(LAST_DECADES, &Zone::default()).ok_or(Error::NeverDue)?;
         Ok(expression)
-    }
-}
-
-impl fmt::Display for Expression {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

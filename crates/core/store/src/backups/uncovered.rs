@@ -1,7 +1,6 @@
 //! The data that no backup has.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::Path;
 
 use model::{Mount, MountKind, NodeId, ServiceSpec, VolumeContent};
@@ -41,46 +40,32 @@ impl Uncovered {
 }
 
 /// The reason why data is not saved.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum UncoveredReason {
+    #[display("its backup is disabled")]
     Disabled,
+    #[display("its node has not reported it yet")]
     NotCreated,
+    #[display("a host path to which no replica is bound")]
     BindMount,
+    #[display("an anonymous volume, to which no replica is bound")]
     Anonymous,
     /// A volume with mount options, such as NFS.
+    #[display("a volume with mount options, such as NFS or `o=bind`")]
     Mounted,
     /// A volume of a global service, or of one with a volume per node.
+    #[display("a volume per node, to which no replica is bound")]
     PerNode,
     /// A copy to which no replica is bound, as that of a standalone container.
+    #[display("no replica of a service is bound to this copy")]
     Unbound,
 }
 
 impl UncoveredReason {
     /// Returns the name used by the Engine API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Disabled => "disabled",
-            Self::NotCreated => "not-created",
-            Self::BindMount => "bind-mount",
-            Self::Anonymous => "anonymous",
-            Self::Mounted => "mounted",
-            Self::PerNode => "per-node",
-            Self::Unbound => "unbound",
-        }
-    }
-}
-
-impl fmt::Display for UncoveredReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Disabled => "its backup is disabled",
-            Self::NotCreated => "its node has not reported it yet",
-            Self::BindMount => "a host path to which no replica is bound",
-            Self::Anonymous => "an anonymous volume, to which no replica is bound",
-            Self::Mounted => "a volume with mount options, such as NFS or `o=bind`",
-            Self::PerNode => "a volume per node, to which no replica is bound",
-            Self::Unbound => "no replica of a service is bound to this copy",
-        })
+        self.into()
     }
 }
 

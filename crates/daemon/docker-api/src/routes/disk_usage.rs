@@ -12,18 +12,15 @@ use crate::respond;
 const LEGACY_FIELDS: &[Omit] =
     &[Omit::Always(&["LayersSize", "Images", "Containers", "Volumes", "BuildCache"])];
 
+#[serde_with::skip_serializing_none]
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Report<'a> {
     #[serde(flatten)]
     lists: &'a DiskUsage,
-    #[serde(skip_serializing_if = "Option::is_none")]
     image_usage: Option<Section<'a, ImageSummary>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     container_usage: Option<Section<'a, Summary>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     volume_usage: Option<Section<'a, Volume>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     build_cache_usage: Option<Section<'a, BuildCache>>,
 }
 

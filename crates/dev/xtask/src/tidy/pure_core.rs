@@ -27,6 +27,8 @@ pub const CRATES: &[&str] = &[
 const WITH_ANY_DEPENDENCY: &[&str] = &["diagnosis"];
 /// The only other crates that [`CRATES`] may use.
 const LIBRARIES: &[&str] = &[
+    "derive_more",
+    "strum",
     "thiserror",
     "placeholder",
     "imbl",

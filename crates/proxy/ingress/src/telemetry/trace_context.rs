@@ -1,14 +1,13 @@
 //! The trace context of a request, as in the header `traceparent` (W3C Trace Context). Pure.
 
-use std::fmt;
-
 /// The header with the context of the caller.
 pub(crate) const TRACEPARENT: &str = "traceparent";
 /// The flag of contexts whose spans are recorded.
 const SAMPLED: u8 = 1;
 
 /// The trace that a request belongs to, and the span of its caller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("00-{trace_id:032x}-{span_id:016x}-{:02x}", u8::from(*is_sampled))]
 pub(crate) struct TraceContext {
     pub(crate) trace_id: u128,
     pub(crate) span_id: u64,
@@ -37,13 +36,6 @@ impl TraceContext {
             span_id: span_id as u64,
             is_sampled,
         })
-    }
-}
-
-impl fmt::Display for TraceContext {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let TraceContext { trace_id, span_id, is_sampled } = self;
-        write!(f, "00-{trace_id:032x}-{span_id:016x}-{:02x}", u8::from(*is_sampled))
     }
 }
 
