@@ -4,7 +4,6 @@
 //! host outlives all of its processes and can be entered with `nsenter`.
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -239,10 +238,7 @@ fn unpin(path: &Path) -> Result<()> {
         Ok(()) | Err(nix::errno::Errno::EINVAL | nix::errno::Errno::ENOENT) => {}
         Err(error) => return Err(Error::system(format!("unmount {}", path.display()))(error)),
     }
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file("remove", path)(error)),
-        Ok(()) | Err(_) => Ok(()),
-    }
+    file_system::ignore_not_found(fs::remove_file(path)).map_err(Error::file("remove", path))
 }
 
 /// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, private directories, name

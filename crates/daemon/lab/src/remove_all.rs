@@ -19,10 +19,7 @@ pub fn remove_all(dir: &Path) -> io::Result<()> {
         remove_in_parallel(level, |dir| fs::remove_dir(dir));
     }
     // This retries what could not be removed, and returns the error.
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => Ok(()),
-    }
+    file_system::ignore_not_found(fs::remove_dir_all(dir))
 }
 
 /// Returns all directories, parents before their children, and all other files.

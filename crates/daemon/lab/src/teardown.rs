@@ -1,7 +1,7 @@
 //! Removal of a lab, including one that is incomplete or damaged.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
@@ -61,24 +61,17 @@ fn hosts_and_subnet(name: &str, dir: &Path) -> (Vec<LabHost>, Option<u8>) {
 fn remove_files(dir: &Path) -> Result<()> {
     for name in [HOSTS_DIR, NAMESPACES_DIR] {
         let path = dir.join(name);
-        ignore_not_found(remove_all(&path)).map_err(Error::file("remove", &path))?;
+        file_system::ignore_not_found(remove_all(&path)).map_err(Error::file("remove", &path))?;
     }
     for name in state::TEMPORARY_FILES.into_iter().chain([state::STATE_FILE, state::LOCK_FILE]) {
         let path = dir.join(name);
-        ignore_not_found(fs::remove_file(&path)).map_err(Error::file("remove", &path))?;
+        file_system::ignore_not_found(fs::remove_file(&path)).map_err(Error::file("remove", &path))?;
     }
-    let removed = ignore_not_found(fs::remove_dir(dir));
+    let removed = file_system::ignore_not_found(fs::remove_dir(dir));
     // The parent directory is removed with the last lab. While there are others it is not empty.
     let _ = fs::remove_dir(LABS_DIR);
     match removed {
         Err(error) if error.kind() != ErrorKind::DirectoryNotEmpty => Err(Error::file("remove", dir)(error)),
-        Ok(()) | Err(_) => Ok(()),
-    }
-}
-
-fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         Ok(()) | Err(_) => Ok(()),
     }
 }

@@ -55,10 +55,7 @@ pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Error> {
 }
 
 pub(crate) fn remove_if_present(path: &Path) -> Result<(), Error> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result.map_err(disk_error("remove", path)),
-    }
+    file_system::ignore_not_found(fs::remove_file(path)).map_err(disk_error("remove", path))
 }
 
 /// A temporary directory, which is removed on drop unless it was persisted.
@@ -93,12 +90,8 @@ impl StagingDirectory {
 
 impl Drop for StagingDirectory {
     fn drop(&mut self) {
-        match fs::remove_dir_all(&self.path) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => {
-                tracing::warn!(path = %self.path.display(), %error, "failed to remove a temporary directory")
-            }
+        if let Err(error) = file_system::ignore_not_found(fs::remove_dir_all(&self.path)) {
+            tracing::warn!(path = %self.path.display(), %error, "failed to remove a temporary directory");
         }
     }
 }

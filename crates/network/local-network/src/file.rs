@@ -30,12 +30,9 @@ pub(crate) fn write(directory: &Path, definition: &NetworkDefinition) -> io::Res
 
 /// Removes a network's file; idempotent.
 pub(crate) fn remove(directory: &Path, id: &str) -> io::Result<()> {
-    [ENDING, CONFIG_ENDING].into_iter().try_for_each(|ending| {
-        match fs::remove_file(path(directory, id, ending)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            Ok(()) | Err(_) => Ok(()),
-        }
-    })
+    [ENDING, CONFIG_ENDING]
+        .into_iter()
+        .try_for_each(|ending| file_system::ignore_not_found(fs::remove_file(path(directory, id, ending))))
 }
 
 /// Reads all networks of a directory, which is created if missing, and removes temporary files.

@@ -95,11 +95,7 @@ pub(crate) fn release(path: &Path) -> Result<(), Error> {
             Err(errno) => return Err(Error::file("unmount", path)(errno.into())),
         }
     }
-    match fs::remove_file(path) {
-        Ok(()) => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Error::file("remove", path)(error)),
-    }
+    file_system::ignore_not_found(fs::remove_file(path)).map_err(Error::file("remove", path))
 }
 
 /// Returns the names of all entries in a directory of namespaces.

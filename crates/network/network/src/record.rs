@@ -43,10 +43,7 @@ impl AttachmentRecord {
 
     /// Removes a record; idempotent.
     pub(crate) fn remove(path: &Path) -> Result<(), Error> {
-        match fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::file("remove", path)(error)),
-            Ok(()) | Err(_) => Ok(()),
-        }
+        file_system::ignore_not_found(fs::remove_file(path)).map_err(Error::file("remove", path))
     }
 
     fn to_text(&self) -> String {

@@ -167,10 +167,7 @@ impl Record {
 
     /// Removes a record from the directory; succeeds if it does not exist.
     pub(crate) fn remove(dir: &Path, id: &str) -> io::Result<()> {
-        match fs::remove_file(path(dir, id)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            Ok(()) | Err(_) => Ok(()),
-        }
+        file_system::ignore_not_found(fs::remove_file(path(dir, id)))
     }
 
     /// Reads all records of the directory, which is created if necessary, and removes temporary files. Unreadable

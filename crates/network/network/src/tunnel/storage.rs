@@ -67,10 +67,8 @@ impl Storage {
 
     /// Removes everything; idempotent.
     pub(crate) fn remove(&self) -> Result<(), Error> {
-        match fs::remove_dir_all(&self.directory) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            result => result.map_err(Error::file("remove", &self.directory)),
-        }
+        file_system::ignore_not_found(fs::remove_dir_all(&self.directory))
+            .map_err(Error::file("remove", &self.directory))
     }
 
     fn key_files(&self) -> impl Iterator<Item = (u64, PathBuf)> {
