@@ -114,15 +114,12 @@ class Volumes(TestCase):
         archive = send(manager, "GET", "/drover/volumes/moved/export?node=w1").content
         self.assertEqual(unpack([archive]), {"file": b"content"})
 
-    def test_manager_inspects_the_paths_of_a_worker(self) -> None:
+    def test_worker_inspects_its_paths(self) -> None:
         kinds = {"/etc": "directory", "/etc/passwd": "file", "/dev/null": "other", "/no/such": "missing"}
-        query = {"Placement": {"Constraints": ["node.hostname==w1"]}, "Paths": list(kinds)}
 
-        [[node]] = send(manager, "POST", "/drover/host-paths", json={"Queries": [query]}).json()["Results"]
         own = send(worker, "POST", "/drover/host-paths/node", json={"Paths": list(kinds)}).json()
 
-        self.assertEqual({path: status["Kind"] for path, status in node["Paths"].items()}, kinds)
-        self.assertEqual(own, node["Paths"])
+        self.assertEqual({path: status["Kind"] for path, status in own.items()}, kinds)
 
     def test_manager_lists_the_volumes_of_a_worker(self) -> None:
         self.remove_later(worker.volumes.create("listed"))

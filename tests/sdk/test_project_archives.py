@@ -29,19 +29,10 @@ def archive(content: bytes) -> tuple[str, bytes]:
 
 
 class ProjectArchives(TestCase):
-    def test_written_path_and_salt_outlive_the_services_of_a_stack(self) -> None:
-        before, other = (send(manager, "GET", f"/drover/stacks/{name}/project").json() for name in ["paths", "other"])
-        task = {"ContainerSpec": {"Image": IMAGE, "Mounts": [{"Type": "bind", "Source": "/data", "Target": "/d"}]}}
-        labels, mode = {"com.docker.stack.namespace": "paths"}, {"Replicated": {"Replicas": 0}}
-        spec = {"Name": "paths_db", "Labels": labels, "Mode": mode, "TaskTemplate": task}
-        send(manager, "POST", "/services/create", json=spec)
-        manager.api.remove_service("paths_db")
+    def test_stack_without_a_deployment_has_no_files(self) -> None:
+        project = send(manager, "GET", "/drover/stacks/unknown/project").json()
 
-        after = send(manager, "GET", "/drover/stacks/paths/project").json()
-
-        self.assertEqual([path["Location"] for path in after["Paths"]], ["/data"])
-        self.assertEqual(after["Salt"], before["Salt"])
-        self.assertNotEqual(after["Salt"], other["Salt"])
+        self.assertEqual((project["Files"], project["HasServices"]), ([], False))
 
     def test_variables_are_stored_before_their_stack_exists(self) -> None:
         path = "/drover/stacks/stored/env"

@@ -212,12 +212,15 @@ fn working_copy_is_deployed_without_needless_refusals() {
     eventually("the file is copied", || shop.sh(overwrite).into_result());
     shop.deploy_after("true").success();
 
-    // Only a volume with written files has data to lose.
-    shop.deploy_after("sed -i 's,:/conf,&:ro,' compose.yaml").prints(&["./conf: uploaded read-only"]);
-    shop.deploy_after("sed -i 's,:/app,&:ro,' compose.yaml && rm -r src/.venv")
+    // A mount that gets `:ro` keeps its volume, unless it asks for an upload.
+    shop.deploy_after("sed -i 's,:/app,&:ro,' compose.yaml && rm -r src/.venv").prints(&["./src: volume"]);
+    let upload = "{type: bind, source: ./conf, target: /conf, read_only: true, bind: {x-ship: true}}";
+    shop.deploy_after(&format!("sed -i \"s#'./conf:/conf'#{upload}#\" compose.yaml"))
         .fails_with(&["abandoned-data"]);
+    shop.sh("drover stack deploy --resolve-image never --accept-risk abandoned-data shop")
+        .prints(&["./conf: uploaded read-only"]);
 
-    shop.deploy_after("sed -i 's,/app:ro,/app,; s,port: 3000,port: 80,' compose.yaml")
+    shop.deploy_after("sed -i 's,port: 3000,port: 80,' compose.yaml")
         .fails_with(&["listen on port 3000, and not on port 80"]);
 
     // The nodes lack the path that Docker's client sends for the uploaded directory.

@@ -54,26 +54,43 @@ impl StoredEnvFile<'_> {
         Ok(())
     }
 
-    /// Turns the mounts of the file into references to a secret, since nodes keep uploaded files on their disks. Returns
+    /// Mounts a secret wherever a bind mount would show the file, since nodes keep uploaded files on their disks. Returns
     /// the location of such a mount.
     fn replace_mounts(&self, service: &mut Node, sources: &ProjectSources) -> Option<Location> {
-        let is_of_file = |mount: &Node| {
+        let (mut mounts, mut secrets) = (Vec::new(), service.items_of("secrets").to_vec());
+        let others = ["volumes", "secrets", "configs"].into_iter().flat_map(|key| service.items_of(key));
+        let targets = Vec::from_iter(others.map(|item| PathBuf::from(item.text_of("target"))));
+        let mut found = None;
+        for mount in service.items_of("volumes") {
             let upload = mount.get("bind").and_then(|bind| bind.get(UPLOAD_KEY));
-            let is_host_path = matches!(upload.map(Node::boolean), Some(Ok(false)));
-            self.is_named_by(mount, "source") && sources.contains(mount) && !is_host_path
-        };
-        let (replaced, kept): (Vec<Node>, Vec<Node>) =
-            service.items_of("volumes").iter().cloned().partition(is_of_file);
-        let at = replaced.first()?.at.clone();
-        let mut secrets = service.items_of("secrets").to_vec();
-        for mount in replaced {
-            let target = Node::text(mount.text_of("target"), &mount.at);
-            secrets.push(Node::map(
-                [("source", Node::text(SECRET_KEY, &mount.at)), ("target", target)],
-                &mount.at,
-            ));
+            let is_of_project =
+                sources.contains(mount) && !matches!(upload.map(Node::boolean), Some(Ok(false)));
+            let rest = self.path.strip_prefix(mount.text_of("source")).ok().filter(|_| is_of_project);
+            if rest != Some(Path::new("")) {
+                mounts.push(mount.clone());
+            }
+            let Some(rest) = rest else { continue };
+            let own = PathBuf::from(mount.text_of("target"));
+            let target: PathBuf = own.join(rest).components().collect();
+            if targets
+                .iter()
+                .any(|other| *other != own && other.starts_with(&own) && target.starts_with(other))
+            {
+                continue;
+            }
+            let mut keys = vec![("source", SECRET_KEY.to_owned()), ("target", target.display().to_string())];
+            if let Some(group) = self.variables.private_group {
+                keys.extend([("mode", "0440".to_owned()), ("gid", group.to_string())]);
+            }
+            let mut secret = Node::map([], &mount.at);
+            for (key, value) in keys {
+                secret.set(key, Node::text(value, &mount.at));
+            }
+            secrets.push(secret);
+            found = Some(mount.at.clone());
         }
-        service.set("volumes", Node::new(Value::List(kept), &at));
+        let at = found?;
+        service.set("volumes", Node::new(Value::List(mounts), &at));
         service.set("secrets", Node::new(Value::List(secrets), &at));
         Some(at)
     }
@@ -143,7 +160,7 @@ mod tests {
         let values =
             [("A", "$1"), ("LEVEL", "stored")].map(|(name, value)| (name.to_owned(), value.to_owned()));
         let request = LoadRequest {
-            stack_variables: Some(StackVariables { values: values.into() }),
+            stack_variables: Some(StackVariables { values: values.into(), private_group: Some(33) }),
             env_files: env_files.iter().map(Into::into).collect(),
             ..request(&["compose.yaml"])
         };
@@ -202,6 +219,24 @@ secrets: {own: {file: .env}}";
         assert_eq!((stack.secrets.len(), stack.project_mounts.mounts.len()), (2, 1));
         for secret in stack.secrets {
             assert_eq!(secret.content.unwrap().data, b"A='$1'\nLEVEL=stored\n");
+        }
+    }
+
+    #[test]
+    fn mounted_directory_has_the_stored_variables_as_private_as_their_file() {
+        for (mounts, expected) in [
+            ("'.:/app'", &["/app/.env"][..]),
+            ("'.:/app', './.env:/app/.env'", &["/app/.env"]),
+            ("'.:/app', './other:/app/.env'", &[]),
+            ("'./src:/app'", &[]),
+            ("{type: bind, source: ., target: /app, bind: {x-ship: false}}", &[]),
+        ] {
+            let stack = stack(&format!("services: {{a: {{image: x, volumes: [{mounts}]}}}}"), &[], &[]);
+
+            let secrets = &stack.services[0].secrets;
+            assert_eq!(Vec::from_iter(secrets.iter().map(|it| it.file.as_str())), expected, "{mounts}");
+            assert!(secrets.iter().all(|it| (&*it.uid, &*it.gid, it.mode) == ("user", "33", 0o440)));
+            assert!(!stack.project_mounts.mounts.is_empty());
         }
     }
 

@@ -6,18 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Placement;
 
-/// The body of `POST /drover/host-paths`.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct HostPathsRequest {
-    pub queries: Vec<HostPathQuery>,
-}
-
 /// The absolute paths that a service with this placement would mount.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct HostPathQuery {
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
     pub paths: Vec<String>,
 }
@@ -29,21 +20,11 @@ pub struct NodePathsRequest {
     pub paths: Vec<String>,
 }
 
-/// The response to a [`HostPathsRequest`].
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct HostPaths {
-    /// For each query, the nodes that match its constraints and platforms.
-    pub results: Vec<Vec<NodePaths>>,
-}
-
 /// The paths of a query on one node.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct NodePaths {
     /// The name of the node.
     pub node: String,
-    #[serde(rename = "NodeID")]
     pub node_id: String,
     /// Set if the node is ready and active.
     pub available: bool,
@@ -90,21 +71,4 @@ pub enum PathStorage {
     Local,
     /// One that other nodes may mount too.
     Network,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_of_a_node_are_encoded() {
-        let status =
-            PathStatus { kind: PathKind::Directory, storage: PathStorage::Local, ..PathStatus::default() };
-        let node = NodePaths { paths: [("/a".to_owned(), status)].into(), ..NodePaths::default() };
-
-        assert_eq!(
-            serde_json::to_string(&node).unwrap(),
-            r#"{"Node":"","NodeID":"","Available":false,"Paths":{"/a":{"Kind":"directory","Storage":"local"}}}"#
-        );
-    }
 }

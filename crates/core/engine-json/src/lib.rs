@@ -111,10 +111,7 @@ pub use event::{Actor, Event};
 pub use explanation::{Explanation, Finding, MissingCopy, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
-pub use host_paths::{
-    HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathKind, PathStatus,
-    PathStorage,
-};
+pub use host_paths::{HostPathQuery, NodePaths, NodePathsRequest, PathKind, PathStatus, PathStorage};
 pub use image::{
     ClusterTag, DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
     ImageManifest, ImageSummary, ImagesPruned, ManifestImage, ManifestSize, OciPlatform, RootFs,
@@ -170,7 +167,7 @@ pub use stack_objects::StackObjects;
 pub use stack_plan::{
     ClientQueries, PlanAction, PlanEffects, PlanStep, PlannedMount, StackDeployment, StackPlan,
 };
-pub use stack_project::{DeploymentFacts, StackProject, WrittenPath};
+pub use stack_project::{DeploymentFacts, StackProject};
 pub use stack_request::{
     LocalPath, ObjectKind, Omission, PackedSource, PinnedImage, ProjectFacts, ProjectMount, ProjectOrigin,
     ResolveImage, SourceContent, SourceQuery, StackImages, StackObject, StackRequest,

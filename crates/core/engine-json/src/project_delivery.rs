@@ -1,5 +1,7 @@
 //! The dry run of the delivery of project files to a volume; an extension to Docker's API.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ProjectFile;
@@ -21,8 +23,12 @@ pub struct DeliveryPlan {
     /// The archive that was last delivered; empty if it is unknown.
     pub last_source: String,
     pub changes: Vec<FileChange>,
-    /// Set if the copy has nothing but delivered files.
-    pub is_unwritten: bool,
+    /// For a host path: the time at which each entry of the project was last changed there.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub changed_at: BTreeMap<String, i64>,
+    /// For a host path: some of the files that the project lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub extra_files: Vec<String>,
     /// The reason why the node has not answered.
     pub error: String,
 }

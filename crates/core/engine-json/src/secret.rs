@@ -129,13 +129,18 @@ pub struct ConfigReference {
 #[serde(rename_all = "PascalCase", default)]
 pub struct FileTarget {
     pub name: String,
-    /// The numeric id of its owner.
+    /// The numeric id of its owner, or [`Self::TASK_USER`].
     #[serde(rename = "UID")]
     pub uid: String,
     /// The numeric id of its group.
     #[serde(rename = "GID")]
     pub gid: String,
     pub mode: u32,
+}
+
+impl FileTarget {
+    /// The `uid` that stands for the user of the task; an extension to Docker's API.
+    pub const TASK_USER: &str = "user";
 }
 
 impl TryFrom<SecretReference> for model::SecretMount {
@@ -182,7 +187,8 @@ fn parse_reference(
             Invalid::because(format!("invalid {field} {text:?} of {kind} {name}: it must be a number"))
         }),
     };
-    let (uid, gid) = (number(&uid, "uid")?, number(&gid, "gid")?);
+    let uid = if uid == FileTarget::TASK_USER { model::SecretMount::TASK_USER } else { number(&uid, "uid")? };
+    let gid = number(&gid, "gid")?;
     Ok(model::SecretMount { kind, id, name, target, uid, gid, mode })
 }
 
@@ -192,7 +198,12 @@ pub(crate) fn split_references(
 ) -> (Vec<SecretReference>, Vec<ConfigReference>) {
     let (mut secrets, mut configs) = (Vec::new(), Vec::new());
     for model::SecretMount { kind, id, name, target, uid, gid, mode } in mounts {
-        let file = Some(FileTarget { name: target, uid: uid.to_string(), gid: gid.to_string(), mode });
+        let uid = if uid == model::SecretMount::TASK_USER {
+            FileTarget::TASK_USER.to_owned()
+        } else {
+            uid.to_string()
+        };
+        let file = Some(FileTarget { name: target, uid, gid: gid.to_string(), mode });
         let id = id.to_string();
         match kind {
             SecretKind::Secret => secrets.push(SecretReference { file, secret_id: id, secret_name: name }),

@@ -81,6 +81,8 @@ pub struct ClientQueries {
     pub data: BTreeSet<PathBuf>,
     /// The sources that volumes have adopted, with the times. Their archives lack the untracked files from before.
     pub adopted: BTreeMap<PathBuf, i64>,
+    /// The files that nodes have in host paths, by source. Some of them may be deleted in the project.
+    pub extra_files: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The archives whose entries are needed.
     pub files: BTreeSet<String>,
     /// The compose files of earlier deployments that the request lacks, by their paths in the project.

@@ -175,6 +175,8 @@ pub struct ProjectFacts {
     pub replaces_volumes: bool,
     /// The answers to [`crate::ClientQueries::data`].
     pub data: BTreeMap<PathBuf, crate::LocalData>,
+    /// Those of [`crate::ClientQueries::extra_files`] that the checkout lacks, and that Git does not ignore.
+    pub deleted_files: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The answers to [`crate::ClientQueries::sources`].
     pub sources: Vec<PackedSource>,
     /// The pointers of Git LFS in those `sources`.

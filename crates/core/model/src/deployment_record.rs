@@ -46,6 +46,8 @@ pub struct StackInput {
     pub unset_variables: Vec<u64>,
     /// A digest of each of its warnings and notes.
     pub notes: Vec<u64>,
+    /// Digests of the files that the checkout had for each host path of the project.
+    pub host_files: Vec<u64>,
 }
 
 impl StackInput {
@@ -56,7 +58,7 @@ impl StackInput {
 
     fn bytes(&self) -> usize {
         let names: usize = self.services.iter().chain(&self.env_files).map(|text| text.len() + 1).sum();
-        names + size_of::<u64>() * (self.unset_variables.len() + self.notes.len())
+        names + size_of::<u64>() * (self.unset_variables.len() + self.notes.len() + self.host_files.len())
     }
 }
 

@@ -118,6 +118,9 @@ pub struct SecretMount {
 }
 
 impl SecretMount {
+    /// The `uid` that stands for the user of the task. It is no valid id, so that `chown` ignores it.
+    pub const TASK_USER: u32 = u32::MAX;
+
     /// Returns the absolute path inside the container.
     pub fn path(&self) -> String {
         if self.target.starts_with('/') {

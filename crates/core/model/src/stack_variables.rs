@@ -9,6 +9,8 @@ use crate::Invalid;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct StackVariables {
     pub values: BTreeMap<String, String>,
+    /// The group of the imported file, if not everybody could read it. Mounts of the variables are then private too.
+    pub private_group: Option<u32>,
 }
 
 impl StackVariables {
@@ -66,7 +68,7 @@ mod tests {
     use super::*;
 
     fn variable(name: &str, value: &str) -> StackVariables {
-        StackVariables { values: [(name.to_owned(), value.to_owned())].into() }
+        StackVariables { values: [(name.to_owned(), value.to_owned())].into(), private_group: None }
     }
 
     #[test]

@@ -62,14 +62,6 @@ pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFil
         .collect()
 }
 
-/// Returns `true` if a volume has nothing but files of its last delivery.
-pub fn is_unwritten(last: &[ProjectFile], volume: &VolumeFiles) -> bool {
-    let delivered: Files<'_> = last.iter().map(|file| (file.path.as_str(), file)).collect();
-    volume
-        .iter()
-        .all(|(path, entry)| delivered.get(path.as_str()).is_some_and(|file| VolumeEntry::of(file) == *entry))
-}
-
 /// Returns the manifest after these changes. A file that was skipped or not removed keeps its earlier entry, so that it neither
 /// counts as written nor is forgotten. A conflict gets the entry of the project, so that only another edit repeats it.
 pub fn next_manifest(

@@ -21,7 +21,7 @@ mod unpacked;
 use std::io;
 use std::path::PathBuf;
 
-pub use comparison::{VolumeEntry, VolumeFiles, compare, has_same_mode, is_unwritten, next_manifest};
+pub use comparison::{VolumeEntry, VolumeFiles, compare, has_same_mode, next_manifest};
 pub use content_digest::{content_digest, path_identity};
 pub use list::{list, list_over};
 pub use pack::{Packed, Source, pack};

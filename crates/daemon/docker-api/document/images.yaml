@@ -316,7 +316,8 @@ components:
             properties:
               Path: {type: string}
               Action: {type: string, enum: [add, update, remove, present, conflict, skip]}
-        IsUnwritten: {type: boolean, description: Set if the copy has nothing but delivered files.}
+        ChangedAt: {type: object, additionalProperties: {type: integer}, description: 'For a host path, the time of the last change of each entry, in nanoseconds.'}
+        ExtraFiles: {type: array, items: {type: string}, description: 'For a host path, some of the files that the request lacks.'}
         Error: {type: string, description: The reason why the node has not answered.}
     ClusterTag:
       type: object

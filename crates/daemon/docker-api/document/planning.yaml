@@ -124,7 +124,7 @@ paths:
   /drover/stacks/{name}/project:
     get:
       operationId: inspectStackProject
-      summary: Return the written paths of a stack, also after its removal, and the salt of its archives
+      summary: Return the compose files from which the services of a stack come
       x-drover-extension: true
       responses:
         '200':
@@ -298,23 +298,9 @@ components:
       type: object
       description: The record of a stack.
       properties:
-        Salt: {type: string, description: 'The secret that clients put in the archives of the stack.'}
-        Paths: {type: array, items: {$ref: '#/components/schemas/WrittenPath'}}
-        Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have.'}
-        FailedSources: {type: array, items: {type: string}, description: 'The archives that were taken back, since an update with them has failed.'}
         Files: {type: array, items: {type: string}, description: 'The compose files of the last deployment that has named any, by their paths in the project.'}
         OtherServices: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'The services that come from files unrelated to `Files`, each with its files if they are known.'}
         HasServices: {type: boolean}
-
-    WrittenPath:
-      type: object
-      description: A present or former writable mount of a host path or a project volume.
-      properties:
-        Service: {type: string}
-        Target: {type: string}
-        Location: {type: string}
-        Source: {type: string}
-        IsAbandoned: {type: boolean}
 
     DeploymentFacts:
       type: object

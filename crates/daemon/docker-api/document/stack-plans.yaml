@@ -64,6 +64,7 @@ components:
       description: The stored variables of a stack.
       properties:
         Variables: {type: object, additionalProperties: {type: string}, description: The literal values by name.}
+        PrivateGroup: {type: integer, description: 'The group of an imported file that not everybody could read.'}
 
     StackEnvUpdate:
       type: object
@@ -71,6 +72,7 @@ components:
       properties:
         Set: {type: object, additionalProperties: {type: string}, description: The literal values by name. No name starts with `COMPOSE_`.}
         Unset: {type: array, items: {type: string}, description: 'The names to remove, all of which must exist.'}
+        PrivateGroup: {type: integer, description: 'The group of an imported file that not everybody could read.'}
         IsImport: {type: boolean, description: 'Whether `Set` has a whole env file. Otherwise the first variables of a stack that has read a `.env` are refused.'}
 
     StackRequest:

@@ -273,23 +273,6 @@ paths:
                 properties:
                   Warnings: {type: array, items: {type: string}, description: The data that is left behind.}
 
-  /drover/host-paths:
-    post:
-      operationId: inspectHostPaths
-      summary: Find the nodes that have the sources of bind mounts
-      x-drover-extension: true
-      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/HostPathsRequest'}}}}
-      responses:
-        '200':
-          description: For each query, the nodes that match its constraints and platforms.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [Results]
-                properties:
-                  Results: {type: array, items: {type: array, items: {$ref: '#/components/schemas/NodePaths'}}}
-
   /drover/host-paths/node:
     post:
       operationId: inspectNodePaths
@@ -303,33 +286,11 @@ paths:
 
 components:
   schemas:
-    HostPathsRequest:
-      type: object
-      description: The absolute paths that services with these placements would mount.
-      properties:
-        Queries:
-          type: array
-          items:
-            type: object
-            properties:
-              Placement: {$ref: '#/components/schemas/Placement'}
-              Paths: {type: array, items: {type: string}}
-
     NodePathsRequest:
       type: object
       description: Absolute paths of one node.
       properties:
         Paths: {type: array, items: {type: string}}
-
-    NodePaths:
-      type: object
-      description: The paths of a query on one node.
-      required: [Node, NodeID, Available, Paths]
-      properties:
-        Node: {type: string, description: The name of the node.}
-        NodeID: {type: string}
-        Available: {type: boolean, description: Set if the node is ready and active.}
-        Paths: {$ref: '#/components/schemas/PathStatuses'}
 
     PathStatuses:
       type: object

@@ -1,11 +1,6 @@
 //! Dry runs of operations.
 
-use std::collections::BTreeSet;
-
-use model::{
-    Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, Secret, ServiceId, ServiceSpec,
-    VolumeContent,
-};
+use model::{Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, Secret, ServiceId, ServiceSpec};
 use release_planner::written_services;
 use store::{Change, Key, View};
 
@@ -56,17 +51,6 @@ impl DryRun {
     pub fn without_refusal_of_risks(self) -> Self {
         let facts = RiskFacts { is_automatic: true, ..RiskFacts::default() };
         Self { control: self.control.with_risk_facts(facts), ..self }
-    }
-
-    /// Lets later operations see these volumes as empty on all nodes.
-    pub fn assume_empty(&mut self, volumes: &BTreeSet<String>) {
-        let view = self.view.clone();
-        for node in view.nodes().filter(|node| volumes.iter().any(|name| node.volume(name).is_some())) {
-            let mut node = Node::clone(node);
-            let copies = node.description.iter_mut().flat_map(|it| &mut it.volumes.volumes);
-            copies.filter(|it| volumes.contains(&it.name)).for_each(|it| it.content = VolumeContent::Empty);
-            self.apply([Change::Put(node.into())]).expect("the node has the version of the view");
-        }
     }
 
     /// Removes a service.

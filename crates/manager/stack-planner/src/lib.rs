@@ -3,7 +3,7 @@
 //! * [`plan_stack`] is pure. If it lacks a fact, it returns [`Queries`] instead of a [`Plan`]. Its caller asks the nodes or
 //!   the client, and calls it again with the answers.
 //! * [`Plan::commit`] writes a plan, and chooses nothing.
-//! * [`stack_project`] and [`eligible_nodes`] also serve the routes of clients that plan for themselves.
+//! * [`stack_project`] and [`eligible_nodes`] serve the routes that a plan depends on.
 //!
 //! It reads no compose files, and does not carry out releases: `compose` and `release-planner` do.
 
@@ -32,7 +32,6 @@ mod tests;
 mod trial;
 mod unset_variables;
 mod unused_objects;
-mod unwritten_volumes;
 
 pub use commit::CommitError;
 pub use mounts::{eligible_nodes, stack_project};

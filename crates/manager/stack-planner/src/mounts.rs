@@ -34,6 +34,8 @@ pub(crate) struct ProjectFiles {
     pub mounts: BTreeMap<String, Vec<PlannedMount>>,
     /// The ids of the nodes with the data of host paths that are not bound yet.
     pub bindings: BTreeMap<String, String>,
+    /// See [`model::StackInput::host_files`].
+    pub host_files: BTreeSet<u64>,
     risk_facts: DeploymentFacts,
 }
 

@@ -1,5 +1,7 @@
 //! The services that a deployment removes, the files that it omits, and what it records for the next one.
 
+use std::collections::BTreeSet;
+
 use image_reference::Digest;
 use model::{DeploymentRecord, Risk, RiskFinding, StackBuild, StackInput, StackOrigin};
 
@@ -70,7 +72,7 @@ impl Planner<'_> {
     }
 
     /// Returns what the release adds to the record of the stack.
-    pub(crate) fn deployment_record(&self, notes: Vec<u64>) -> DeploymentRecord {
+    pub(crate) fn deployment_record(&self, notes: Vec<u64>, host_files: &BTreeSet<u64>) -> DeploymentRecord {
         let images = &self.request.images;
         let builds = images.built.iter().filter_map(|(name, built)| {
             Some(StackBuild {
@@ -85,6 +87,7 @@ impl Planner<'_> {
             env_files: self.request.variables.env_files.iter().cloned().collect(),
             unset_variables: self.unset_variable_digests(),
             notes,
+            host_files: host_files.iter().copied().take(StackInput::DIGESTS_MAX).collect(),
         };
         DeploymentRecord {
             origins: Vec::from_iter(self.origin()),

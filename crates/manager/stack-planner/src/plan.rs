@@ -95,8 +95,6 @@ impl Planner<'_> {
         self.finish_specs(&mut changes);
         let checkout_risks = self.checkout_risks(&changes, &removed);
         self.check_progress()?;
-        let unwritten = self.unwritten_volumes(&changes);
-        dry_run.assume_empty(&unwritten);
         for spec in control::specs_after_adoption(self.view, self.stack, &self.output.adoptions) {
             // The write of the deployment has the same error.
             let _is_refused = dry_run.put_service(spec);
@@ -113,7 +111,7 @@ impl Planner<'_> {
         let mut trial = try_services(dry_run.clone(), &changes, &order, &facts);
         let mut assessment = control::assess(&initial, &removed, &trial.writes, &trial.view);
         assessment.risks.splice(0..0, checkout_risks);
-        let records = self.decide_on_risks(assessment, &changes, &unwritten);
+        let records = self.decide_on_risks(assessment, &changes);
         self.check_progress()?;
         for change in &mut changes {
             for (_, risk) in records.acceptances.iter().filter(|(name, _)| *name == change.request.spec.name)
@@ -149,7 +147,7 @@ impl Planner<'_> {
             abandoned_paths: records.reports.into_values().flat_map(|report| report.abandoned).collect(),
             orphans,
             versioned_secrets: self.versioned_secrets(),
-            record: self.deployment_record(notes),
+            record: self.deployment_record(notes, &files.host_files),
         })
     }
 

@@ -1,6 +1,6 @@
 //! What a deployment does with its risks: it accepts, refuses or reports them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use engine_json::{ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec};
 use format::escape;
@@ -8,7 +8,6 @@ use format::escape;
 use crate::mounts::has_several_replicas;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
-use crate::unwritten_volumes::replaced_volumes;
 
 /// What has to be stored because of the risks of a deployment.
 #[derive(Default)]
@@ -61,13 +60,11 @@ impl Planner<'_> {
         }
     }
 
-    /// Adds the risks that are not accepted to the output, or refuses them. The assessment takes the `unwritten` volumes
-    /// for empty.
+    /// Adds the risks that are not accepted to the output, or refuses them.
     pub(crate) fn decide_on_risks(
         &mut self,
         assessment: RiskAssessment,
         changes: &[ServiceChange<'_>],
-        unwritten: &BTreeSet<String>,
     ) -> RiskRecords {
         let RiskAssessment {
             risks,
@@ -92,15 +89,6 @@ impl Planner<'_> {
         }
         if flagged.contains(&Risk::TwoWriters) {
             acceptances.extend(second_writers.into_iter().flatten().map(|name| (name, Risk::TwoWriters)));
-        }
-        // The writes of the release do not know that such a volume has no data.
-        for change in changes {
-            let name = &change.spec.name;
-            let has_risk =
-                open.iter().any(|it| it.service == *name && it.name == Risk::AbandonedData.as_str());
-            if !has_risk && replaced_volumes(change).iter().any(|volume| unwritten.contains(*volume)) {
-                acceptances.push((name.clone(), Risk::AbandonedData));
-            }
         }
         let mut refused = open.clone();
         refused.retain(|risk| risk.is_new);

@@ -36,10 +36,7 @@ impl Planner<'_> {
             let is_running = value_change != ValueChange::Added;
             match unset.effect {
                 UnsetEffect::Truncated => truncated.insert(unset.location.clone()),
-                UnsetEffect::Blank if is_running => names.insert(unset.name.clone()),
-                UnsetEffect::Default if is_running && missing_file.is_some() => {
-                    names.insert(unset.name.clone())
-                }
+                UnsetEffect::Blank | UnsetEffect::Default if is_running => names.insert(unset.name.clone()),
                 UnsetEffect::Blank | UnsetEffect::Default => continue,
             };
         }

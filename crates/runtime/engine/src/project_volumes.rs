@@ -51,11 +51,18 @@ impl Engine {
         if let Some(uid) = uid {
             self.assign_private_files(spec, &mounts, uploads, uid).await?;
         }
+        let files =
+            spec.mounts.iter().filter(|it| matches!(it.kind, container::MountKind::InMemoryFile { .. }));
+        let files: Vec<PathBuf> = files.map(|it| it.target.clone()).collect();
         crate::engine::run_blocking(move || {
             for mount in &mounts {
                 if let MountSource::Volume { name, subpath, .. } = &mount.source {
                     let writer = uid.filter(|_| !mount.read_only);
                     engine.volumes().prepare_project_path(name, Path::new(subpath), writer)?;
+                    let inner = files.iter().filter_map(|file| file.strip_prefix(&mount.target).ok());
+                    for path in inner.filter(|_| mount.read_only) {
+                        engine.volumes().create_mount_point(name, &Path::new(subpath).join(path))?;
+                    }
                 }
             }
             Ok(())

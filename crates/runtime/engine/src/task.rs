@@ -25,6 +25,7 @@ use crate::record::{Origin, Record, Stage};
 use crate::remove::RemoveOptions;
 use crate::slot_volumes::is_slot_directory;
 use crate::table::ContainerEntry;
+use crate::task_user::belongs_to_user;
 use crate::{ContainerId, Engine, Error};
 
 /// The input for creating the container of a task.
@@ -183,7 +184,8 @@ impl Engine {
             let target = mounts::clean_path(&file.target.to_string_lossy()).into();
             InMemoryFile { target, ..file }
         });
-        let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.collect()).await?;
+        let files = Vec::from_iter(files);
+        let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.clone()).await?;
         let (host, images) = (self.host_files().await, self.mounted_image_layers(&record)?);
         // A program that cannot start is rejected before its new volumes or host directories are bound.
         let has_new_volumes = self.has_provisional_volumes(&record).await;
@@ -215,9 +217,11 @@ impl Engine {
             })
         };
         let private_uploads = self.private_uploads(&record.mounts).await;
-        if has_volumes_to_prepare(&record) || !private_uploads.is_empty() {
+        if has_volumes_to_prepare(&record) || !private_uploads.is_empty() || files.iter().any(belongs_to_user)
+        {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
             let uid = self.user_id(&record).await?;
+            self.write_task_files(&record, files).await?;
             self.populate_volumes(&record, uid).await?;
             self.deliver_image_files(&record).await?;
             self.prepare_slot_directories(&record).await?;

@@ -83,7 +83,8 @@ impl Engine {
         run_blocking(move || engine.volume_service().acquire(&record)).await?;
         self.follow_moved_volumes(&entry).await?;
         // The spec has their mounts already.
-        self.containers().create_in_memory_files(id, files).await?;
+        let record = entry.record().clone();
+        self.write_task_files(&record, files).await?;
         let _admitted = self.inner.start_gate.admit(&entry).await;
         let started = self.containers().start(id).await;
         self.containers().remove_in_memory_files(id).await;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use container::InMemoryFile;
 use container_config::mounts::MountSource;
 
 use crate::project_volumes::project_source;
@@ -26,6 +27,20 @@ impl Engine {
         Ok(find_uid(&record.config.user, &passwd))
     }
 
+    /// Writes the secrets and configs of a defined container, some of which may belong to its user.
+    pub(crate) async fn write_task_files(
+        &self,
+        record: &Record,
+        mut files: Vec<InMemoryFile>,
+    ) -> Result<(), Error> {
+        if files.iter().any(belongs_to_user) {
+            let uid = self.user_id(record).await?.unwrap_or(0);
+            files.iter_mut().filter(|file| belongs_to_user(file)).for_each(|file| file.uid = uid);
+        }
+        self.containers().create_in_memory_files(&record.id, files).await?;
+        Ok(())
+    }
+
     /// Gives the empty volumes that a defined container mounts for writing to its user.
     pub(crate) async fn give_empty_volumes(&self, record: &Record, uid: Option<u32>) -> Result<(), Error> {
         let Some(uid) = uid.filter(|uid| *uid != 0) else { return Ok(()) };
@@ -43,6 +58,10 @@ impl Engine {
         };
         self.containers().with_rootfs(&record.id, give).await?
     }
+}
+
+pub(crate) fn belongs_to_user(file: &InMemoryFile) -> bool {
+    file.uid == model::SecretMount::TASK_USER
 }
 
 /// Returns the id of the user in `USER[:GROUP]`.

@@ -58,13 +58,11 @@ impl Volumes {
         files: &[ProjectFile],
     ) -> Result<DeliveryPlan, Error> {
         if model::is_host_directory(name) {
-            let changes = host_path::changes(name, files).map_err(Error::content("read", name))?;
-            return Ok(DeliveryPlan { changes, ..DeliveryPlan::default() });
+            return host_path::plan(name, files).map_err(Error::content("read", name));
         }
         let (listing, last) = self.list_for_delivery(name, last, files)?;
         Ok(DeliveryPlan {
             changes: project_archive::compare(&last, files, &listing.entries),
-            is_unwritten: files.is_empty() && project_archive::is_unwritten(&last, &listing.entries),
             ..DeliveryPlan::default()
         })
     }

@@ -57,6 +57,19 @@ impl Volumes {
         });
         prepared.map_err(Error::content("prepare", name))
     }
+
+    /// Creates the file on which a container mounts another one, which it cannot do itself in a read-only volume.
+    pub fn create_mount_point(&self, name: &str, path: &Path) -> Result<(), Error> {
+        let created =
+            Root::open_volume(&self.get(name)?.mount_point).and_then(|root| match root.stat(path) {
+                Err(archive::Error::NotFound { .. }) => {
+                    create_missing(&root, path.parent().unwrap_or(Path::new("")))?;
+                    root.write_file(path, b"", 0o644, Owner::FromArchive)
+                }
+                result => result.map(drop),
+            });
+        created.map_err(Error::content("prepare", name))
+    }
 }
 
 fn make_writable(directory: &Path) -> io::Result<()> {

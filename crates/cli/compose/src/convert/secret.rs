@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use engine_json::SecretKind;
+use engine_json::{FileTarget, SecretKind};
 
 use super::{Namespace, is_external, validation};
 use crate::host::{HostEnvironment, is_missing, read};
@@ -16,11 +16,14 @@ use crate::yaml::Node;
 /// The default mode of secret and config files, as in Docker: everybody may read them.
 const MODE: u32 = 0o444;
 
-/// Returns the owner of a file without `uid`: the numeric `user` of the service if not everybody may read the file, else root.
+/// Returns the owner of a file without `uid`: the user of the service if not everybody may read the file, else root.
 pub(crate) fn default_uid(user: &str, mode: u32) -> &str {
     const READABLE_BY_OTHERS: u32 = 0o004;
     let uid = user.split(':').next().unwrap_or_default();
-    if mode & READABLE_BY_OTHERS == 0 && uid.parse::<u32>().is_ok() { uid } else { "0" }
+    if mode & READABLE_BY_OTHERS != 0 {
+        return "0";
+    }
+    if uid.parse::<u32>().is_ok() { uid } else { FileTarget::TASK_USER }
 }
 
 /// Returns the secrets or configs of a service, sorted by name.
@@ -158,12 +161,13 @@ mod tests {
     use crate::fixture::stack;
 
     #[test]
-    fn private_secret_belongs_to_the_numeric_user_of_its_service() {
+    fn private_secret_belongs_to_the_user_of_its_service() {
         for (user, options, expected) in [
             ("7:8", "mode: 0400", "7"),
             ("7:8", "mode: 0400, uid: '0'", "0"),
             ("7:8", "mode: 0444", "0"),
-            ("app", "mode: 0400", "0"),
+            ("app", "mode: 0400", "user"),
+            ("", "mode: 0400", "user"),
         ] {
             let service = format!("{{image: x, user: '{user}', secrets: [{{source: k, {options}}}]}}");
             let file = format!("services: {{a: {service}}}\nsecrets: {{k: {{external: true}}}}");

@@ -168,8 +168,13 @@ fn keys_of_fields(key: &str, spec: &Value, definitions: &mut Definitions<'_>) ->
         let files = items(&container[list]).iter().filter(|it| it["File"].is_object()).map(|reference| {
             let mut file = convert(&reference["File"], FILE);
             let mode = reference["File"]["Mode"].as_u64().and_then(|mode| mode.try_into().ok());
-            if mode.is_some_and(|mode| crate::convert::default_uid(text(&container["User"]), mode) != "0") {
-                file["uid"] = reference["File"]["UID"].clone();
+            let default =
+                mode.map_or("0", |mode| crate::convert::default_uid(text(&container["User"]), mode));
+            let uid = &reference["File"]["UID"];
+            if default == engine_json::FileTarget::TASK_USER && text(uid) == default {
+                file.as_object_mut().and_then(|keys| keys.remove("uid"));
+            } else if default != "0" {
+                file["uid"] = uid.clone();
             }
             file["source"] = definitions.key(kind, text(&reference[name])).into();
             file

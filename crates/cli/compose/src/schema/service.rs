@@ -428,7 +428,12 @@ static FILE_REFERENCE: Table = Table {
 const FILE_REFERENCE_KEYS: &[Key] = &[
     supported("source", ValueSyntax::Scalar, "key", "the name in this file"),
     supported("target", ValueSyntax::Scalar, "app.key", "the name or path of the file"),
-    supported("uid", ValueSyntax::Scalar, "\"1000\"", "the owner"),
+    supported(
+        "uid",
+        ValueSyntax::Scalar,
+        "\"1000\"",
+        "the owner; by default root or, with a private `mode`, the user of the service",
+    ),
     supported("gid", ValueSyntax::Scalar, "\"1000\"", "the group"),
     supported("mode", ValueSyntax::FileMode, "0400", "the file mode"),
 ];

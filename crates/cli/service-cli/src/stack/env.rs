@@ -1,6 +1,7 @@
 //! `stack env`
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -71,10 +72,11 @@ impl Command {
                 let bytes = read(context, &file).await.with_context(|| format!("read {}", file.display()))?;
                 let lookup = |name: &str| std::env::var(name).ok();
                 let variables = compose::parse_variables(&file.to_string_lossy(), &bytes, &lookup)?;
-                import(context, &stack, variables).await
+                import(context, &stack, StackVariables { private_group: private_group(&file), ..variables })
+                    .await
             }
             Self::Ls { stack, format, quiet } => {
-                let StackEnv { variables } = context.engine.get(route(&stack)).await?;
+                let StackEnv { variables, .. } = context.engine.get(route(&stack)).await?;
                 let rows =
                     variables.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();
                 let listing = Listing { columns: &[("Name", "NAME"), ("Value", "VALUE")], extra: &[], rows };
@@ -83,7 +85,16 @@ impl Command {
             }
             Self::Set { stack, variables } => {
                 let set = assignments(context, variables).await?;
-                send(context, &stack, &StackEnvUpdate { set, ..StackEnvUpdate::default() }).await
+                let hides_file = Path::new(".env").is_file() && fetch(context, &stack).await?.is_none();
+                send(context, &stack, &StackEnvUpdate { set, ..StackEnvUpdate::default() }).await?;
+                if hides_file {
+                    let command = problem::command_line(["drover", "stack", "env", "import", stack.as_str()]);
+                    let line = format!(
+                        "deployments no longer read .env: if they need its variables, run `{command}`"
+                    );
+                    context.console.write_error_line(&escape::line(&line));
+                }
+                Ok(())
             }
             Self::Unset { stack, names } => {
                 ensure!(
@@ -103,8 +114,8 @@ fn route(stack: &str) -> Route {
 
 /// Returns the stored variables for a deployment, if the stack has any.
 pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<StackVariables>> {
-    let values = match context.engine.get(route(stack)).await {
-        Ok(StackEnv { variables }) => variables,
+    let StackEnv { variables: values, private_group } = match context.engine.get(route(stack)).await {
+        Ok(stored) => stored,
         // A daemon without the route stores none.
         Err(error) if error.is_not_found() => return Ok(None),
         Err(error @ Error::ErrorResponse { .. }) => {
@@ -112,7 +123,7 @@ pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<Stack
         }
         Err(error) => return Err(error.into()),
     };
-    Ok((!values.is_empty()).then_some(StackVariables { values }))
+    Ok((!values.is_empty()).then_some(StackVariables { values, private_group }))
 }
 
 /// Keeps a replaced `.env` out of the images and mounts of a stack, unless Git tracks it, so that every checkout has it.
@@ -126,6 +137,12 @@ pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
     }
     stack.replaced_env_file = Some(file);
     Ok(())
+}
+
+fn private_group(file: &Path) -> Option<u32> {
+    const READABLE_BY_OTHERS: u32 = 0o004;
+    let metadata = file.metadata().ok().filter(std::fs::Metadata::is_file)?;
+    (metadata.mode() & READABLE_BY_OTHERS == 0).then(|| metadata.gid())
 }
 
 async fn read(context: &mut Context, file: &Path) -> std::io::Result<Vec<u8>> {
@@ -163,7 +180,13 @@ async fn import(context: &mut Context, stack: &str, variables: StackVariables) -
         variables.values.into_iter().partition(|(name, _)| StackVariables::is_reserved(name));
     // A program that fails at the start of a pipe leaves the input empty.
     ensure!(!set.is_empty(), "the file has no variables to store");
-    send(context, stack, &StackEnvUpdate { set, is_import: true, ..StackEnvUpdate::default() }).await?;
+    let private_group = variables.private_group;
+    send(
+        context,
+        stack,
+        &StackEnvUpdate { set, is_import: true, private_group, ..StackEnvUpdate::default() },
+    )
+    .await?;
     for name in reserved.keys() {
         let line = format!("{name} is not stored: if deployments need it, set it in their environment");
         context.console.write_error_line(&escape::line(&line));
@@ -174,7 +197,7 @@ async fn import(context: &mut Context, stack: &str, variables: StackVariables) -
 async fn send(context: &mut Context, stack: &str, update: &StackEnvUpdate) -> Result<()> {
     // Without the name of the stack, a value would be in the path, which is written to the audit log.
     ensure!(!stack.is_empty() && !stack.contains('='), "name the stack before its variables");
-    let StackEnv { variables } = context.engine.post(route(stack), update).await?;
+    let StackEnv { variables, .. } = context.engine.post(route(stack), update).await?;
     for name in update.set.keys().chain(&update.unset) {
         context.console.write_line(name)?;
     }

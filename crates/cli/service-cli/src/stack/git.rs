@@ -133,6 +133,36 @@ impl FileStatuses {
         Ok(tree::read(&dir.join(source), std::slice::from_ref(&dir))?)
     }
 
+    /// Returns those of these files that the source lacks, unless Git ignores them or has not checked them out.
+    pub(super) async fn deleted(&self, names: &BTreeSet<String>) -> Result<BTreeSet<String>> {
+        let mut deleted = names.clone();
+        deleted.retain(|name| {
+            let path = self.source.join(name);
+            // Git does not answer for a path behind a link.
+            path.symlink_metadata().is_err()
+                && resolve(&path) == path
+                && !self.sparse.contains(name)
+                && !self.absent_submodules.iter().any(|dir| Path::new(name).starts_with(dir))
+        });
+        if self.has_repository() {
+            let paths: Vec<String> = deleted.iter().map(|name| format!("./{name}")).collect();
+            for paths in paths.chunks(PATHS_PER_COMMAND) {
+                let mut arguments = vec![
+                    "--no-literal-pathspecs",
+                    "-c",
+                    "core.quotePath=false",
+                    "check-ignore",
+                    "--no-index",
+                ];
+                arguments.extend(paths.iter().map(String::as_str));
+                for ignored in run(&self.source, &arguments).await?.lines() {
+                    deleted.remove(ignored.trim_start_matches("./"));
+                }
+            }
+        }
+        Ok(deleted)
+    }
+
     /// Returns the statuses of a repository that ignores all but one file.
     #[cfg(test)]
     pub(super) fn tracking(path: &str) -> Self {
@@ -246,6 +276,16 @@ mod tests {
         let ignored = ["", "theme", "log", "cache"].map(|path| statuses.ignores_all_of(path));
         assert_eq!(ignored, [false, false, true, true]);
         assert_eq!(FileStatuses::read(&dir.path().join("site/ a")).await.unwrap().of(""), Tracked);
+    }
+
+    #[tokio::test]
+    async fn missing_file_is_deleted_unless_git_ignores_it() {
+        let dir = checkout("mkdir site; echo '*.log' >.gitignore; touch site/page; save");
+        let names = BTreeSet::from(["page", "old/page", "logs/a.log"].map(str::to_owned));
+
+        let statuses = FileStatuses::read(&dir.path().join("site")).await.unwrap();
+
+        assert_eq!(Vec::from_iter(statuses.deleted(&names).await.unwrap()), ["old/page"]);
     }
 
     #[tokio::test]

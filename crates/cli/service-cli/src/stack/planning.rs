@@ -147,6 +147,10 @@ impl Planning {
             let statuses = git::FileStatuses::read(path).await?;
             self.request.project.data.insert(path.clone(), super::adoption::find_data(path, &statuses));
         }
+        for (path, names) in &queries.extra_files {
+            let deleted = git::FileStatuses::read(path).await?.deleted(names).await?;
+            self.request.project.deleted_files.insert(path.clone(), deleted);
+        }
         for query in &queries.sources {
             self.request.project.sources.push(self.archives.pack(context, query, queries).await);
         }

@@ -116,8 +116,8 @@ async fn import_leaves_out_the_variables_of_compose_and_needs_others() {
     let imported = run("stack env import shop FILE", "A='a b'\nCOMPOSE_PROFILES=dev", answers()).await;
     let empty = run("stack env import shop FILE", "", answers()).await;
 
-    let expected = json!({"Set": {"A": "a b"}, "Unset": [], "IsImport": true});
-    assert_eq!(write_requests(&imported), [(UPDATE, &expected)]);
+    let [(UPDATE, body)] = write_requests(&imported)[..] else { panic!("{}", imported.err) };
+    assert_eq!([&body["Set"], &body["IsImport"]], [&json!({"A": "a b"}), &json!(true)]);
     assert!(imported.err.contains("COMPOSE_PROFILES is not stored"), "{}", imported.err);
     assert_eq!((empty.code, empty.requests.len()), (1, 0));
 }

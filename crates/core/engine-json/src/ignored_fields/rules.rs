@@ -282,7 +282,6 @@ impl RequestBody for RegistryAuth {
 
 impl RequestBody for DryRunRequest {}
 impl RequestBody for crate::ReleaseRequest {}
-impl RequestBody for crate::HostPathsRequest {}
 impl RequestBody for crate::NodePathsRequest {}
 impl RequestBody for ExecStart {}
 impl RequestBody for JoinRequest {}

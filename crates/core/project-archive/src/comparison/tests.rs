@@ -176,22 +176,6 @@ fn accepted_conflict_recurs_only_with_another_edit() {
     assert_eq!(compare(&manifest, &files("a=3"), &volume)[0].action, FileAction::Conflict);
 }
 
-#[test]
-fn any_entry_that_was_not_delivered_counts_as_written() {
-    let last = files("a=1 d/b=1");
-
-    for (present, expected) in [
-        ("a=1 d/b=1", true),
-        ("a=1", true),
-        ("a=9", false),
-        ("d/c=1", false),
-        ("e/", false),
-        ("d=database", false),
-    ] {
-        assert_eq!(is_unwritten(&last, &volume(present)), expected, "{present}");
-    }
-}
-
 proptest! {
     #[test]
     fn every_version_arrives_in_a_volume_that_nothing_else_writes(

@@ -7,10 +7,10 @@ messages! {
         id, meta, paths, removed_services, variables;
         deployments: DeploymentRecord { origins, builds, inputs }
     }
-    StackVariables { values }
+    StackVariables { values, private_group }
 }
 
 same!(WrittenPath { service, target, location, source, is_abandoned });
 same!(StackOrigin { project, files, services });
-same!(StackInput { services, env_files, unset_variables, notes });
+same!(StackInput { services, env_files, unset_variables, notes, host_files });
 same!(StackBuild { name, image, sources, checkout });

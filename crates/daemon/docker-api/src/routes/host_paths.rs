@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathStatus};
+use engine_json::{HostPathQuery, NodePaths, NodePathsRequest, PathStatus};
 use futures_util::future::join_all;
-use model::{Availability, GrantKind, Node, NodeId, NodeState};
+use model::{Availability, Grant, GrantKind, Node, NodeId, NodeState};
 use stack_planner::eligible_nodes;
 use store::View;
 
@@ -14,17 +14,13 @@ use crate::permission::Permission;
 use crate::request::{App, Json, RouteResult};
 use crate::{ApiError, respond};
 
-/// The maximum number of paths in a request, and of its queries.
+/// The maximum number of paths in a request.
 const PATHS_MAX: usize = 5000;
 
 type Answers = BTreeMap<NodeId, BTreeMap<String, PathStatus>>;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Inspect, "/drover/host-paths", of_cluster).post(
-        Permission::Inspect,
-        "/drover/host-paths/node",
-        of_node,
-    )
+    Routes::default().post(Permission::Inspect, "/drover/host-paths/node", of_node)
 }
 
 async fn of_node(app: App, Json(NodePathsRequest { paths }): Json<NodePathsRequest>) -> RouteResult {
@@ -32,10 +28,16 @@ async fn of_node(app: App, Json(NodePathsRequest { paths }): Json<NodePathsReque
     Ok(respond::ok(&app.backend.host_paths(paths).await))
 }
 
-async fn of_cluster(app: App, Json(HostPathsRequest { queries }): Json<HostPathsRequest>) -> RouteResult {
-    check_count(queries.len())?;
-    check_paths(queries.iter().flat_map(|query| &query.paths))?;
-    Ok(respond::ok(&HostPaths { results: ask_nodes(&app, &queries).await? }))
+/// Returns `true` if the user may mount a path, at least read-only.
+pub(super) fn may_read(app: &App, path: &str) -> bool {
+    let Some(principal) = app.principal.as_ref().filter(|_| app.require_admin("mounts host paths").is_err())
+    else {
+        return true;
+    };
+    let Ok(view) = app.control().map(|control| control.view()) else { return false };
+    let is_path =
+        |grant: &str| grant.strip_suffix(Grant::READ_ONLY).unwrap_or(grant).trim_end_matches('/') == path;
+    principal.find(&view).is_ok_and(|user| user.granted(GrantKind::Path).any(is_path))
 }
 
 /// Like [`ask_nodes`], for the paths that the user is granted. Without any, there are no answers.
@@ -79,21 +81,14 @@ async fn ask_nodes(app: &App, queries: &[HostPathQuery]) -> Result<Vec<Vec<NodeP
     Ok(queries.iter().map(|query| result(&view, query, &answers)).collect())
 }
 
-fn check_count(count: usize) -> Result<(), ApiError> {
-    if count > PATHS_MAX {
+fn check_paths(paths: &[String]) -> Result<(), ApiError> {
+    if paths.len() > PATHS_MAX {
         return Err(ApiError::bad_request(format!("a request can name at most {PATHS_MAX} host paths")));
     }
-    Ok(())
-}
-
-fn check_paths<'a>(paths: impl IntoIterator<Item = &'a String>) -> Result<(), ApiError> {
-    for (index, path) in paths.into_iter().enumerate() {
-        check_count(index + 1)?;
-        if !path.starts_with('/') {
-            return Err(ApiError::bad_request(format!("the host path {path:?} is not absolute")));
-        }
+    match paths.iter().find(|path| !path.starts_with('/')) {
+        Some(path) => Err(ApiError::bad_request(format!("the host path {path:?} is not absolute"))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn paths_by_node(view: &View, queries: &[HostPathQuery]) -> BTreeMap<NodeId, BTreeSet<String>> {

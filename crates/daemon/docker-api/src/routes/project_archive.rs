@@ -30,10 +30,8 @@ pub(super) fn routes() -> Routes {
 
 async fn project(app: App, Name(stack): Name) -> RouteResult {
     authorize(&app, &stack)?;
-    // Users cannot write the key of the cluster.
-    let salt = app.control()?.with_principal(None).archive_salt(&stack).await?;
     let view = app.control()?.linearizable_view().await?;
-    Ok(respond::ok(&stack_planner::stack_project(&view, &stack, salt)))
+    Ok(respond::ok(&stack_planner::stack_project(&view, &stack)))
 }
 
 async fn plan_on_node(
@@ -78,16 +76,22 @@ pub(super) async fn plan_delivery(
     Ok(join_all(plans).await)
 }
 
-/// Returns the differences between some files and a host path. A node that does not answer has none.
+/// Returns the differences between some files and a host path, to a user who may mount it.
 pub(super) async fn compare_host_path(
     app: &App,
     node: &str,
     path: &str,
     files: Vec<ProjectFile>,
 ) -> DeliveryPlan {
-    let Ok(node) = node.parse() else { return DeliveryPlan::default() };
+    let failed = |error| DeliveryPlan { error, ..DeliveryPlan::default() };
+    let Some(node) = node.parse().ok().filter(|_| super::host_paths::may_read(app, path)) else {
+        return failed("you have no grant for that path".to_owned());
+    };
     let (client, request) = (node_client(app.backend.clone()), DeliveryRequest { files });
-    client.plan_delivery(node, path, &request).await.unwrap_or_default()
+    client
+        .plan_delivery(node, path, &request)
+        .await
+        .unwrap_or_else(|error| failed(format::error_chain(&error)))
 }
 
 /// Copies the archives to this manager: the copy of another node could expire before the services are written.

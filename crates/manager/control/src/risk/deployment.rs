@@ -28,7 +28,7 @@ pub(super) fn risks_and_locations(
 }
 
 /// Returns those findings of the planner that concern a service.
-pub(super) fn of_service(findings: &[(String, RiskFinding)], spec: &ServiceSpec) -> Vec<OpenRisk> {
+fn of_service(findings: &[(String, RiskFinding)], spec: &ServiceSpec) -> Vec<OpenRisk> {
     let own = findings.iter().filter(|(service, _)| *service == spec.name);
     own.map(|(_, finding)| OpenRisk { finding: finding.clone(), is_new: true }).collect()
 }

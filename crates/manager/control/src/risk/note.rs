@@ -44,9 +44,6 @@ pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
     let mut found =
         compare_with_stored(view, spec, |spec| RULES.iter().filter_map(|rule| rule(view, spec)).collect());
     found.extend(of_change.into_iter().map(|finding| OpenRisk { finding, is_new: true }));
-    found.extend(
-        facts.deployment.iter().flat_map(|deployment| super::deployment::of_service(&deployment.notes, spec)),
-    );
     without_accepted(view, spec, found)
 }
 

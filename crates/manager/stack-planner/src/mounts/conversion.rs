@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use engine_json::{
-    DeploymentFacts, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile, Risk,
-    RiskFinding, ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
+    DeploymentFacts, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile, RiskFinding,
+    ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
 };
 use image_reference::ProjectArchive;
 
-use super::decision::{Decided, Decision, has_uploaded_files, is_running, subpath, writes};
+use super::decision::{Decided, Decision, has_uploaded_files, subpath, writes};
 use super::facts::{Facts, Running, Source};
 use super::volume_source::{self, VolumeSource};
 use super::{MountMessage, ProjectFiles, host_directories, record};
@@ -26,6 +26,8 @@ pub(super) struct Converter<'p, 'a> {
     pub database_paths: Vec<PathBuf>,
     /// By the names of the volumes.
     pub volume_sources: BTreeMap<String, VolumeSource>,
+    /// See [`model::StackInput::host_files`].
+    pub host_files: BTreeSet<u64>,
     pub warnings: Vec<MountMessage>,
     errors: Vec<MountMessage>,
     risk_facts: DeploymentFacts,
@@ -58,6 +60,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             decisions,
             database_paths: volume_source::database_paths(facts, changes),
             volume_sources: BTreeMap::new(),
+            host_files: BTreeSet::new(),
             warnings: Vec::new(),
             errors: Vec::new(),
             risk_facts: DeploymentFacts { host_data: record::host_data(facts), ..DeploymentFacts::default() },
@@ -74,13 +77,13 @@ impl<'p, 'a> Converter<'p, 'a> {
         let mut mounts = BTreeMap::new();
         for change in changes {
             mounts.insert(change.spec.name.clone(), self.convert_service(&mut change.spec));
-            change.spec.task_template.force_update += u64::from(self.awaits_delivery(&change.spec.name));
-            self.check_host_paths(&change.spec, &bindings);
+            let has_host_edit = self.check_host_paths(&change.spec, &bindings);
+            change.spec.task_template.force_update +=
+                u64::from(has_host_edit || self.awaits_delivery(&change.spec.name));
             let running = change.current.map(|service| &service.spec);
             host_directories::add_label(&mut change.spec, running, facts, decisions, &directories);
             record::add_label(&mut change.spec, facts, decisions);
         }
-        self.risk_facts.notes = hidden_paths(facts, decisions);
         self.planner.output.refusals.extend(MountMessage::lines(self.errors));
         self.planner.warn_of_mounts(self.warnings);
         let queries = &mut self.planner.queries.client;
@@ -91,7 +94,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             queries.format = self.planner.view.format().number();
             queries.database_paths = self.database_paths;
         }
-        ProjectFiles { mounts, bindings, risk_facts: self.risk_facts }
+        ProjectFiles { mounts, bindings, host_files: self.host_files, risk_facts: self.risk_facts }
     }
 
     fn volume_roots(&self) -> Vec<VolumeRoot<'p>> {
@@ -131,7 +134,7 @@ impl<'p, 'a> Converter<'p, 'a> {
         let (facts, path) = (self.facts, &source.mount.source);
         let name = facts.names.relative(path);
         let mut changes = Vec::new();
-        let description = match decision {
+        let mut description = match decision {
             Decision::HostPath(host) => {
                 mount.source = host.display().to_string();
                 if host_directories::is_created(facts, self.decisions, source, host) {
@@ -168,6 +171,9 @@ impl<'p, 'a> Converter<'p, 'a> {
                 }
             }
         };
+        for hidden in hidden_paths(self.decisions, source, decision) {
+            description = format!("{description}, without the data of {}", facts.names.relative(hidden));
+        }
         Some(PlannedMount { source: name, target: source.mount.target.clone(), description, changes })
     }
 
@@ -289,37 +295,22 @@ impl<'p, 'a> Converter<'p, 'a> {
     }
 }
 
-/// Returns a note for each written path that a mount around it does not show, if one of the two is new.
-fn hidden_paths(facts: &Facts, decisions: &[Decided]) -> Vec<(String, RiskFinding)> {
-    let mut notes = Vec::new();
-    for writer @ (inner, location) in decisions.iter().filter(|it| writes(it)) {
-        for decided @ (Source { mount, .. }, decision) in decisions {
-            let Ok(rest) = inner.mount.source.strip_prefix(&mount.source) else { continue };
-            let is_shown = decision.narrowed(&mount.source, &inner.mount.source).as_ref() == Some(location);
-            let is_absolute = !mount.is_relative && decision.host_path().is_some();
-            if is_shown || is_absolute || is_running(facts, writer) && is_running(facts, decided) {
-                continue;
-            }
-            let (name, target) =
-                (facts.names.relative(&inner.mount.source), Path::new(&mount.target).join(rest));
-            let is_covered = facts.targets.iter().any(|(service, other)| {
-                let is_inside = other.starts_with(&mount.target) && other != Path::new(&mount.target);
-                *service == mount.service && is_inside && target.starts_with(other)
-            });
-            if is_covered {
-                continue;
-            }
-            let (target, mode) = (target.display(), if mount.is_read_only { ":ro" } else { "" });
-            let remedy = if inner.mount.source == mount.source {
-                "give both mounts the same `x-ship`".to_owned()
-            } else {
-                format!("add `{name}:{target}{mode}` to its volumes")
-            };
-            let text = format!("{target} does not show the data of {name}, which has a location of its own");
-            notes.push((mount.service.clone(), RiskFinding::new(Risk::MissingDirectory, text, remedy)));
+/// Returns the written paths in a source that have another location, and that its service does not mount either.
+fn hidden_paths<'d>(decisions: &'d [Decided], source: &Source, decision: &Decision) -> BTreeSet<&'d Path> {
+    let mount = &source.mount;
+    let mut hidden = BTreeSet::new();
+    for (inner, location) in decisions.iter().filter(|it| writes(it)) {
+        let path = inner.mount.source.as_path();
+        if decision.narrowed(&mount.source, path).is_some_and(|shown| shown != *location) {
+            hidden.insert(path);
         }
     }
-    notes
+    for (other, _) in
+        decisions.iter().filter(|it| it.0.mount.service == mount.service && it.0.mount.target != mount.target)
+    {
+        hidden.remove(other.mount.source.as_path());
+    }
+    hidden
 }
 
 /// Returns a line for each entry that differs between two versions of a source.

@@ -155,7 +155,12 @@ fn former_host_path<'f>(facts: &'f Facts, source: &Source) -> Option<&'f Path> {
 fn kept_location(facts: &Facts, source: &Source, recorded: &RecordedPath<'_>) -> Option<Decision> {
     let location = recorded.decision.narrowed(&recorded.source, &source.mount.source)?;
     let Some(volume) = location.volume(facts, source) else { return Some(location) };
-    let is_data = !source.mount.is_read_only || recorded.is_of_orphan || source.kind == PathKind::Missing;
+    let keeps_volume =
+        source.mount.upload.is_none() && matches!(facts.running(source), Some(Running::Volume(_)));
+    let is_data = !source.mount.is_read_only
+        || keeps_volume
+        || recorded.is_of_orphan
+        || source.kind == PathKind::Missing;
     // The volume of a missing source is a directory, which must not hide a file that appears there.
     let has_other_kind = match source.kind {
         PathKind::File => location == Decision::Volume(source.mount.source.clone()),

@@ -21,7 +21,7 @@ pub(super) struct Facts {
     /// The names of the volumes that nodes have.
     pub volumes: BTreeSet<String>,
     /// The record of the stack.
-    pub project: StackProject,
+    pub project: StoredProject,
     /// The running services that are neither in the files nor pruned.
     pub orphans: BTreeSet<String>,
     /// The project volumes that running services mount, with the values of their source labels.
@@ -32,6 +32,18 @@ pub(super) struct Facts {
     pub host_directories: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The services and targets of all mounts of the files.
     pub targets: BTreeSet<(String, PathBuf)>,
+}
+
+/// What the cluster knows about the files of a stack.
+#[derive(Default)]
+pub(super) struct StoredProject {
+    /// The secret that clients put in the archives of the stack.
+    pub salt: String,
+    pub paths: Vec<model::WrittenPath>,
+    /// The archives that the project volumes are to have, by the names of these.
+    pub sources: BTreeMap<String, String>,
+    /// The archives that were taken back, since an update with them has failed.
+    pub failed_sources: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -131,13 +143,20 @@ pub(super) fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.task_template.container_spec.iter().flat_map(|container| &container.mounts)
 }
 
-/// Returns the written paths of a stack, and the archives that its project volumes are to have.
-pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
-    let record = control::stack_record(view, stack);
+fn stored_project(view: &View, stack: &str, salt: String) -> StoredProject {
     let sources = view.project_sources(view.services_of_stack(stack));
-    let sources =
-        sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
+    StoredProject {
+        salt,
+        paths: control::stack_record(view, stack).paths,
+        sources: sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect(),
+        failed_sources: failed.map(str::to_owned).collect(),
+    }
+}
+
+/// Returns the compose files from which the services of a stack come.
+pub fn stack_project(view: &View, stack: &str) -> StackProject {
+    let record = control::stack_record(view, stack);
     let origins = &record.deployments.origins;
     let files = origins.last().map(|origin| origin.files.clone()).unwrap_or_default();
     let mut other_services = BTreeMap::new();
@@ -151,15 +170,7 @@ pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
             other_services.insert(name.clone(), own);
         }
     }
-    StackProject {
-        salt,
-        paths: record.paths.into_iter().map(Into::into).collect(),
-        sources: Some(sources),
-        failed_sources: failed.map(str::to_owned).collect(),
-        files,
-        other_services,
-        has_services: view.services_of_stack(stack).next().is_some(),
-    }
+    StackProject { files, other_services, has_services: view.services_of_stack(stack).next().is_some() }
 }
 
 /// Returns the facts without those of the nodes.
@@ -199,7 +210,7 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
     }
     Facts {
         orphans: names.filter(|name| !specs.contains_key(name) && !removed.contains(name)).collect(),
-        project: stack_project(view, planner.stack, planner.observed.salt.clone()),
+        project: stored_project(view, planner.stack, planner.observed.salt.clone()),
         names: Names::new(planner.stack, &project.dir, &project.mounts),
         sources,
         nodes: Vec::new(),

@@ -1,23 +1,31 @@
 //! The checks that nodes have the host paths of a stack, and that these have the edits of the project.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use engine_json::{
-    FileAction, GitStatus, NodePaths, PathKind, ProjectFile, ProjectFileKind, ProjectMount, ServiceSpec,
-    SourceContent,
+    DeliveryPlan, FileAction, GitStatus, NodePaths, PathKind, ProjectFile, ProjectFileKind, ProjectMount,
+    Risk, RiskFinding, ServiceSpec, SourceContent,
 };
+use model::{NodeId, TaskState};
 
 use super::MountMessage;
 use super::conversion::Converter;
 use super::decision::writes;
-use super::facts::{Source, has, lacks, mounts_of, overlaps, status};
+use super::facts::{Source, has, lacks, mounts_of, overlaps};
 use super::host_directories::bound_nodes;
 use super::nodes::node_names;
+use crate::origin::digest;
 
 impl<'p> Converter<'p, '_> {
-    /// `bindings` are the nodes to which the deployment binds host paths.
-    pub(super) fn check_host_paths(&mut self, spec: &ServiceSpec, bindings: &BTreeMap<String, String>) {
+    /// Returns `true` if a host path has an edit that the service does not run yet. `bindings` are the nodes to which the
+    /// deployment binds host paths.
+    pub(super) fn check_host_paths(
+        &mut self,
+        spec: &ServiceSpec,
+        bindings: &BTreeMap<String, String>,
+    ) -> bool {
+        let mut is_outdated = false;
         for (source, decision) in self.decisions_of(&spec.name) {
             let Some(host) = decision.host_path() else { continue };
             let nodes = self.possible_nodes(source, bindings);
@@ -26,10 +34,13 @@ impl<'p> Converter<'p, '_> {
             if !options.any(|it| it.create_mountpoint) {
                 self.warnings.extend(missing_path(&source.mount, host, &nodes));
             }
-            if self.follows_project(source, host) {
-                self.check_edits(source, host, nodes);
+            if self.follows_project(source, host)
+                && matches!(source.kind, PathKind::File | PathKind::Directory)
+            {
+                is_outdated |= self.check_edits(source, host, &nodes) == Some(true);
             }
         }
+        is_outdated
     }
 
     /// Returns the nodes that match the placement of a service, and have its bound host paths.
@@ -55,64 +66,140 @@ impl<'p> Converter<'p, '_> {
         source.mount.is_relative && (!is_explicit || host != path && !around().any(writes))
     }
 
-    /// Refuses the deployment if a node that runs the service lacks a file of the project, or has another version of it.
-    fn check_edits(&mut self, source: &Source, host: &Path, mut nodes: Vec<&NodePaths>) {
-        let running = self.facts.services.get(&source.mount.service).map(|it| &it.nodes);
-        let own = self.own_nodes(&source.mount.source, host);
-        nodes.retain(|node| !own.contains(node));
-        // The status of a path is also unknown to a user who may not read it.
-        nodes.retain(|node| {
-            status(node, host).kind != PathKind::Unknown
-                && running.is_none_or(|ids| ids.is_empty() || ids.contains(&node.node_id))
-        });
-        if nodes.is_empty() || !matches!(source.kind, PathKind::File | PathKind::Directory) {
-            return;
+    /// Compares a source with its host path on the nodes of its service. An edit that is not there is a risk. Returns `true`
+    /// if one is there, and is newer than the tasks.
+    fn check_edits(&mut self, source: &Source, host: &Path, possible: &[&NodePaths]) -> Option<bool> {
+        let (path, mut nodes) = (&source.mount.source, self.task_times(&source.mount.service));
+        if nodes.is_empty() {
+            nodes.extend(possible.iter().filter(|it| has(it, host)).map(|it| (it.node_id.clone(), i64::MAX)));
         }
-        let packed = self.source(&source.mount.source, SourceContent::ExistingVolume);
-        let Some(files) = packed.and_then(|it| it.archive.as_ref()).and_then(|it| self.files(it)) else {
-            return;
-        };
-        for node in nodes {
-            let edits = self.edits(source, files, node, host);
-            if !edits.is_empty() {
-                let names = format::abridged(edits.iter().map(|it| self.facts.names.relative(it)).collect());
-                let text = format!(
-                    "your version of {} cannot arrive, since the stack keeps the host path {} on node {}: set \
-                     `bind: {{x-ship: true}}` to deliver your files and keep its data, or mount the absolute path",
-                    names.join(", "),
-                    host.display(),
-                    node.node
-                );
-                return self.refuse(source, &text);
+        let own = self.own_nodes(path, host);
+        let is_own = |id: &String| own.iter().any(|node| node.node_id == *id);
+        let packed = self.source(path, SourceContent::ExistingVolume)?;
+        if let Some(error) = &packed.error
+            && source.mount.home.is_none()
+            && !nodes.keys().all(is_own)
+        {
+            self.add_risk(
+                source,
+                lost_edit(host, &format!("which cannot be compared with your files: {error}")),
+            );
+        }
+        let files = self.files(packed.archive.as_ref()?)?;
+        let is_written = self.decisions.iter().any(|it| writes(it) && overlaps(&it.0.mount.source, path));
+        let compose_files = &self.planner.request.project.compose_files;
+        let mut own_files: Vec<&ProjectFile> = files.iter().collect();
+        own_files.retain(|file| !compose_files.contains(&path.join(&file.path)));
+        // The application changes the other files of a written path too.
+        let code = Vec::from_iter(own_files.iter().copied().filter(|file| !is_written || is_tracked(file)));
+        let edits = self.edits(source, host, own_files, !is_written);
+        let mut is_outdated = false;
+        for (node, started_at) in nodes {
+            let key = (node.clone(), host.display().to_string());
+            let Some(plan) = self.planner.observed.host_files.get(&key) else {
+                self.planner.queries.nodes.host_files.insert(key, files.clone());
+                continue;
+            };
+            is_outdated |=
+                code.iter().any(|file| plan.changed_at.get(&file.path).is_some_and(|it| *it > started_at));
+            if !is_own(&node)
+                && let Some(reason) = self.difference(source, &edits, plan)
+            {
+                self.add_risk(source, lost_edit(host, &reason));
+                break;
             }
+        }
+        Some(is_outdated)
+    }
+
+    /// Returns the nodes of a service, each with the time of its oldest running task, or else of the last task of a job.
+    fn task_times(&self, service: &str) -> BTreeMap<String, i64> {
+        let view = self.planner.view;
+        let mut tasks = Vec::from_iter(
+            view.service_by_name(service).into_iter().flat_map(|it| view.tasks_of_service(it.id)),
+        );
+        tasks.sort_by_key(|task| task.meta.created_at);
+        let running = tasks.iter().rev().filter(|task| task.desired_state == TaskState::Running);
+        let time = |node: Option<NodeId>, nanoseconds: i64| Some((node?.to_string(), nanoseconds));
+        let mut times =
+            BTreeMap::from_iter(running.filter_map(|task| time(task.node, task.meta.created_at.0)));
+        if times.is_empty() {
+            times.extend(tasks.last().and_then(|task| time(task.node, task.meta.created_at.0)));
+        }
+        times
+    }
+
+    /// Leaves out what the last deployment has had too, and records the files for the next one.
+    fn edits<'f>(
+        &mut self,
+        source: &Source,
+        host: &Path,
+        mut files: Vec<&'f ProjectFile>,
+        is_unwritten: bool,
+    ) -> Edits<'f> {
+        files.retain(|it| it.kind != ProjectFileKind::Directory && it.git_status != Some(GitStatus::Ignored));
+        let record = self.planner.view.stack_record(self.planner.stack);
+        let earlier = record.and_then(|record| record.deployments.input_of(&source.mount.service));
+        let mut is_unchanged = |files: &[&ProjectFile]| {
+            let lines = Vec::from_iter(files.iter().map(|file| (&file.path, &file.digest)));
+            let digest = digest(&serde_json::json!([host.to_string_lossy(), lines]).to_string());
+            self.host_files.insert(digest);
+            earlier.is_some_and(|input| input.host_files.contains(&digest))
+        };
+        // Checkouts of one commit differ in their untracked files.
+        let (tracked, untracked): (Vec<&ProjectFile>, Vec<&ProjectFile>) =
+            files.iter().copied().partition(|it| is_tracked(it));
+        let has_git = !tracked.is_empty();
+        match (is_unchanged(&files), has_git && is_unchanged(&tracked)) {
+            (true, _) => Edits { files: Vec::new(), may_delete: false },
+            (false, true) => Edits { files: untracked, may_delete: false },
+            // Without Git, nothing tells a deleted file from one that the application has written.
+            (false, false) => Edits { files, may_delete: has_git || is_unwritten },
         }
     }
 
-    /// Returns the files that Git does not ignore, and that a host path lacks in this version.
-    fn edits(
-        &mut self,
-        source: &Source,
-        files: &[ProjectFile],
-        node: &NodePaths,
-        host: &Path,
-    ) -> Vec<PathBuf> {
-        let key = (node.node_id.clone(), host.display().to_string());
-        let Some(plan) = self.planner.observed.host_files.get(&key) else {
-            self.planner.queries.nodes.host_files.insert(key, files.to_vec());
-            return Vec::new();
-        };
-        let actions: BTreeMap<&String, FileAction> =
-            plan.changes.iter().map(|it| (&it.path, it.action)).collect();
-        let edited = files.iter().filter(|file| {
-            file.kind != ProjectFileKind::Directory
-                && file.git_status != Some(GitStatus::Ignored)
-                && matches!(actions.get(&file.path), Some(FileAction::Add | FileAction::Conflict))
-        });
-        let root = &source.mount.source;
-        let paths = edited
-            .map(|file| if source.kind == PathKind::File { root.clone() } else { root.join(&file.path) });
-        paths.filter(|path| !self.planner.request.project.compose_files.contains(path)).collect()
+    /// Returns the words that say which edits a node lacks.
+    fn difference(&mut self, source: &Source, edits: &Edits<'_>, plan: &DeliveryPlan) -> Option<String> {
+        if !plan.error.is_empty() && (edits.may_delete || !edits.files.is_empty()) {
+            return Some(format!("which cannot be compared with your files: {}", plan.error));
+        }
+        let differing =
+            plan.changes.iter().filter(|it| matches!(it.action, FileAction::Add | FileAction::Conflict));
+        let differing = BTreeSet::from_iter(differing.map(|it| &it.path));
+        let mut names =
+            Vec::from_iter(edits.files.iter().map(|it| &it.path).filter(|it| differing.contains(it)));
+        let (root, request) = (&source.mount.source, self.planner.request);
+        if edits.may_delete && !plan.extra_files.is_empty() {
+            let Some(deleted) = request.project.deleted_files.get(root) else {
+                let query = self.planner.queries.client.extra_files.entry(root.clone()).or_default();
+                query.extend(plan.extra_files.iter().cloned());
+                return None;
+            };
+            names.extend(plan.extra_files.iter().filter(|name| deleted.contains(*name)));
+        }
+        let path = |name: &String| if source.kind == PathKind::File { root.clone() } else { root.join(name) };
+        let names =
+            format::abridged(names.into_iter().map(|it| self.facts.names.relative(&path(it))).collect());
+        (!names.is_empty()).then(|| format!("where your edit of {} cannot arrive", names.join(", ")))
     }
+}
+
+/// What may have changed in a source since the last deployment.
+struct Edits<'f> {
+    files: Vec<&'f ProjectFile>,
+    may_delete: bool,
+}
+
+fn is_tracked(file: &ProjectFile) -> bool {
+    file.kind != ProjectFileKind::Directory && file.git_status == Some(GitStatus::Tracked)
+}
+
+fn lost_edit(host: &Path, reason: &str) -> RiskFinding {
+    RiskFinding::new(
+        Risk::FileConflict,
+        format::escape::line(&format!("it keeps the host path {}, {reason}", host.display())).into_owned(),
+        "deploy from the checkout of its node, or first set `bind: {x-ship: true}` and deploy that without the edit",
+    )
 }
 
 /// Returns the warning about those of the nodes that lack a host path.

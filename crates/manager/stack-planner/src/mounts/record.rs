@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use engine_json::{PathKind, ServiceSpec, WrittenPath};
-use model::ProjectPaths;
+use engine_json::{PathKind, ServiceSpec};
+use model::{ProjectPaths, WrittenPath};
 
 use super::decision::{Decided, Decision, is_running, writes};
 use super::facts::{Facts, Source, is_job, status};

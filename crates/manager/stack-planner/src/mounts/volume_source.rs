@@ -69,7 +69,7 @@ impl Converter<'_, '_> {
     fn choose_source(&mut self, root: &VolumeRoot<'_>) -> Option<VolumeSource> {
         let (source, volume, is_new, root) = (root.source, root.volume.as_str(), root.is_new, root.path);
         let (facts, name) = (self.facts, self.facts.names.relative(root));
-        let assigned = facts.project.sources.as_ref().and_then(|sources| sources.get(volume));
+        let assigned = facts.project.sources.get(volume);
         let kept = assigned.or(facts.mounted_volumes.get(volume));
         let content = if is_new { SourceContent::NewVolume } else { SourceContent::ExistingVolume };
         let packed = self.required_source(source, root, content)?;
@@ -162,12 +162,6 @@ impl Converter<'_, '_> {
 
     /// Returns the words that say why the managers would not deliver another archive.
     fn obstacle(&self, root: &Path, volume: &str) -> Option<String> {
-        if self.facts.project.sources.is_none() {
-            return Some(
-                "before the active format of the cluster is 6: `drover info` shows what that waits for"
-                    .to_owned(),
-            );
-        }
         let orphan = record::paths(self.facts).into_iter().find(|it| it.is_of_orphan && it.source == root)?;
         let is_only_owner = self.mounts_of_volume(volume).all(|mount| mount.source != root);
         is_only_owner

@@ -62,7 +62,7 @@ async fn service_that_one_deployment_keeps_is_removed_by_the_next() {
 
     assert_eq!(steps(&kept), ["keep service shop_web"]);
     assert_eq!(removed(&manager, &from_files("p a web")).await, "db");
-    assert_eq!(crate::stack_project(&manager.view(), "shop", String::new()).files, ["a"]);
+    assert_eq!(crate::stack_project(&manager.view(), "shop").files, ["a"]);
 }
 
 #[tokio::test]
@@ -79,7 +79,7 @@ async fn services_of_unrelated_or_unknown_files_are_named() {
 
         deploy(&manager, &from_files(last)).await;
 
-        let project = crate::stack_project(&manager.view(), "shop", String::new());
+        let project = crate::stack_project(&manager.view(), "shop");
         assert_eq!(json!(project.other_services), expected, "{earlier}; {last}");
     }
 }

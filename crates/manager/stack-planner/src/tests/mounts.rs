@@ -30,12 +30,25 @@ fn site(dir: &str, is_read_only: bool, upload: Option<bool>) -> StackRequest {
     request
 }
 
-/// Plans with nodes that have files at `/srv/site`, of which these differ from those of the client.
 async fn plan_with(
+    manager: &TestManager,
+    request: StackRequest,
+    nodes: &[&str],
+    different: &[&str],
+) -> Result<Plan, String> {
+    let change = |path: &&str| FileChange { path: (*path).to_owned(), action: FileAction::Conflict };
+    let comparison =
+        DeliveryPlan { changes: different.iter().map(change).collect(), ..DeliveryPlan::default() };
+    plan_version(manager, request, nodes, "1", &comparison).await
+}
+
+/// Plans a version of the client's files, with nodes that have files at `/srv/site`. Of their extra files, Git ignores `key`.
+async fn plan_version(
     manager: &TestManager,
     mut request: StackRequest,
     nodes: &[&str],
-    different: &[&str],
+    version: &str,
+    comparison: &DeliveryPlan,
 ) -> Result<Plan, String> {
     let status = PathStatus { kind: PathKind::Directory, has_content: true, ..PathStatus::default() };
     let node = |name: &&str| NodePaths {
@@ -47,12 +60,9 @@ async fn plan_with(
     let host_paths = Some(vec![nodes.iter().map(node).collect()]);
     let mut observed = Observations { seed: next_id(), host_paths, ..Observations::default() };
     let files = [("page", "tracked"), ("log", "ignored")].map(|(path, status)| {
-        from_value(json!({"Path": path, "Kind": "file", "Digest": "", "Size": 0, "GitStatus": status}))
+        from_value(json!({"Path": path, "Kind": "file", "Digest": version, "Size": 0, "GitStatus": status}))
             .unwrap()
     });
-    let change = |path: &&str| FileChange { path: (*path).to_owned(), action: FileAction::Conflict };
-    let comparison =
-        DeliveryPlan { changes: different.iter().map(change).collect(), ..DeliveryPlan::default() };
     loop {
         let queries = match outcome(manager, &request, &observed).await {
             Outcome::Incomplete(queries) => queries,
@@ -65,6 +75,10 @@ async fn plan_with(
             request.project.sources.push(from_value::<PackedSource>(packed).unwrap());
         }
         request.project.files.extend(queries.client.files.into_iter().map(|name| (name, files.to_vec())));
+        for (source, mut names) in queries.client.extra_files {
+            names.remove("key");
+            request.project.deleted_files.insert(source, names);
+        }
         observed.host_files.extend(queries.nodes.host_files.into_keys().map(|key| (key, comparison.clone())));
         assert!(queries.nodes.archives.is_empty() && queries.nodes.deliveries.is_empty());
     }
@@ -98,6 +112,51 @@ async fn edit_that_cannot_reach_a_former_host_path_is_refused() {
     assert_eq!(steps(&unchanged.output), ["keep service shop_web"]);
     assert!(edited.contains("./site/page cannot arrive") && edited.contains("x-ship: true"), "{edited}");
     assert_eq!(description(&shipped), "uploaded read-only");
+}
+
+#[tokio::test]
+async fn only_an_edit_needs_a_former_host_path_to_be_equal() {
+    let changed = json!({"Changes": [{"Path": "page", "Action": "conflict"}]});
+    for (version, answer, expected) in [
+        ("1", changed.clone(), ""),
+        ("1", json!({"Error": "timeout", "ExtraFiles": ["old"]}), ""),
+        ("2", json!({"ExtraFiles": ["key"]}), ""),
+        ("2", changed, "./site/page cannot arrive"),
+        ("2", json!({"ExtraFiles": ["key", "old"]}), "of ./site/old cannot arrive"),
+        ("2", json!({"Error": "timeout"}), "cannot be compared with your files: timeout"),
+    ] {
+        let manager = TestManager::new().await;
+        for request in [site("/srv", false, Some(false)), site("/home", false, None)] {
+            commit(&manager, &plan_with(&manager, request, &["a"], &[]).await.unwrap()).await.unwrap();
+        }
+        let (request, answer) = (site("/home", false, None), from_value(answer).unwrap());
+
+        let text = plan_version(&manager, request, &["a"], version, &answer).await.err().unwrap_or_default();
+
+        assert_eq!(text.contains("x-ship: true"), !expected.is_empty(), "{answer:?}: {text}");
+        assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn edit_in_a_former_host_path_updates_the_tasks_from_before() {
+    let manager = TestManager::new().await;
+    let first = plan_with(&manager, site("/srv", true, Some(false)), &["a"], &[]).await.unwrap();
+    commit(&manager, &first).await.unwrap();
+    let view = testkit::notation::parse("node a | web : 1→a running");
+    let mut task = model::Task::clone(&testkit::notation::live_task(&view, "web", 1));
+    (task.service, task.node, task.meta) =
+        (manager.service("shop_web").id, Some(manager.node), model::Meta::default());
+    manager.put(vec![store::Change::Put(task.into())]).await;
+
+    for (changed_at, expected) in [(i64::MIN, "keep service shop_web"), (i64::MAX, "update service shop_web")]
+    {
+        let answer = from_value(json!({"ChangedAt": {"page": changed_at}})).unwrap();
+
+        let plan = plan_version(&manager, site("/srv", true, None), &["a"], "2", &answer).await.unwrap();
+
+        assert_eq!(steps(&plan.output), [expected]);
+    }
 }
 
 #[tokio::test]

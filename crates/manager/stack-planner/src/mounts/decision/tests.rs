@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{ProjectMount, StackProject, WrittenPath};
+use engine_json::ProjectMount;
 use image_reference::{Digest, ProjectArchive};
+use model::WrittenPath;
 
 use super::*;
-use crate::mounts::facts::RunningService;
+use crate::mounts::facts::{RunningService, StoredProject};
 use crate::mounts::names::Names;
 
 /// Parses a path in `/p`, followed by its properties. By default, it is a writable directory of a new service.
@@ -36,7 +37,7 @@ fn facts(mounts: &str) -> Facts {
         sources: Vec::new(),
         nodes: Vec::new(),
         volumes: BTreeSet::new(),
-        project: StackProject::default(),
+        project: StoredProject::default(),
         orphans: BTreeSet::new(),
         mounted_volumes: BTreeMap::new(),
         services: BTreeMap::new(),
@@ -157,6 +158,7 @@ fn existing_stack_keeps_its_data_where_it_is() {
         ("d file volume=/p/d of-file", "file volume"),
         ("d missing volume=/p/d of-file", "file volume"),
         ("d missing ro was-rw volume=/p/d", "volume /p/d"),
+        ("d ro was-rw volume=/p/d", "volume /p/d"),
         ("d missing uploaded", "uploaded"),
     ]);
 }
@@ -170,7 +172,7 @@ fn location_changes_if_the_file_says_so() {
         ("d binds=/old/d ship | d/x ro binds=/old/d/x", "volume /p/d | volume /p/d"),
         ("d binds=/old/d | d ro uploaded ship", "host /old/d | uploaded"),
         ("d volume=/p/d no-ship | d ro volume=/p/d", "host /p/d | host /p/d"),
-        ("d ro was-rw volume=/p/d", "uploaded"),
+        ("d ro was-rw volume=/p/d ship", "uploaded"),
         ("d file volume=/p/d", "uploaded"),
         ("d absolute binds=/old/d", "host /p/d"),
         ("e was=d binds=/old/d", "volume /p/e"),
