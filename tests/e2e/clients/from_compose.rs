@@ -207,5 +207,13 @@ impl Server {
 
         self.project.wait_until("drover exec notes_a.1 cat /log/a | wc -l | grep -qv '^[01]$'");
         assert_eq!(self.sh("cat ../notes/log/a").success(), "start");
+
+        // A return to the revision with the host path takes back the edits after the first delivery.
+        for version in [1, 2] {
+            let edit = format!("mkdir -p notes/log && echo {version} >notes/log/page");
+            self.on_workstation(&format!("{edit} && {}", deploy("exec sleep 999", true))).success();
+        }
+        self.sh("drover stack rollback --to 1 notes").success();
+        assert_eq!(self.sh("drover exec notes_a.1 cat /log/page").success(), "1");
     }
 }

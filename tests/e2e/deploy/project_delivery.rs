@@ -204,6 +204,12 @@ fn working_copy_is_deployed_without_needless_refusals() {
     assert_eq!(drover.run("exec shop_web grep -r . /app/env").success(), "2");
     drover.run("exec shop_web test ! -e /app/db.sqlite3").success();
 
+    // A file that was deployed before Git tracked it is deleted with it.
+    shop.deploy_after("echo 1 >src/early").prints(&["added ./src/early"]);
+    shop.deploy_after("rm src/early").prints(&["removed ./src/early"]);
+    shop.deploy_after("touch src/cache.sqlite3").prints(&["skipped ./src/cache.sqlite3"]);
+    shop.sh("rm src/cache.sqlite3").success();
+
     // The advised command also works if the written file keeps the service from starting.
     drover.run("exec shop_web sh -c ': >/conf/a; killall httpd'");
     drover.wait_for_output("service ps shop_web", "Failed");

@@ -1,22 +1,18 @@
 //! The adoption of a node's data by project volumes; an extension to Docker's API.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 /// The origin of the files that come from the checkout whose data a volume has adopted.
 pub const ADOPTED_ORIGIN: &str = "adopted";
 
-/// The data in a path of the client: its databases, and the files that Git does not track. Times are nanoseconds since 1970.
+/// The data in a path of the client: its databases, and the files that Git does not track or that differ from its version.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct LocalData {
-    /// The first files outside of databases, by their relative paths, each with the time of its creation.
-    pub files: BTreeMap<String, i64>,
-    /// The last change of a database; absent without one.
+    /// Set if there are such files outside of databases.
+    pub has_files: bool,
+    /// The last change of a database, in nanoseconds since 1970; absent without one.
     pub database_changed_at: Option<i64>,
-    /// As in [`crate::PathStatus`].
-    pub digest: Option<String>,
 }
 
 /// A path of a node that is copied into a project volume.

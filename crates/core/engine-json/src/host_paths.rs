@@ -40,9 +40,9 @@ pub struct PathStatus {
     /// Set for a file that is not empty, and for a directory with anything but directories in it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_content: bool,
-    /// The digest of a file, or of the names of the files in a directory, unless that is large or unreadable.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub digest: Option<String>,
+    /// Set if that content is more than the files that a Git checkout tracks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_data: bool,
     /// The same only for the same file or directory of the same computer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,

@@ -27,7 +27,7 @@ pub struct ProjectFile {
     /// Only in archives for project volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub git_status: Option<GitStatus>,
-    /// The identity of the directory from which it was packed. Only in archives for project volumes, and without Git.
+    /// The identity of the directory from which it was packed. Only in archives for project volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

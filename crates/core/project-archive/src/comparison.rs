@@ -3,7 +3,8 @@
 //! A file of the volume is *written* if it has neither the content of the last delivery nor that of the project. Written files
 //! are never replaced or removed. Owners and permissions do not count, since many entry points set them.
 //!
-//! The last delivery is described by a *manifest*: the files that deliveries have really put in the volume.
+//! The last delivery is described by a *manifest*: the files that deliveries have really put in the volume. An *adopted*
+//! file counts as a delivery of the checkout from which it was copied, and as written for any other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,8 @@ pub enum VolumeEntry {
     File(String),
     /// A symbolic link whose target has this digest.
     Symlink(String),
+    /// A file or link that is unchanged since the adoption of the volume, and that neither side has.
+    Adopted,
     /// Anything else, or a file that cannot be one of the project.
     Other,
 }
@@ -44,17 +47,11 @@ impl VolumeEntry {
 /// Returns what happens to each path that differs between the last delivery and the project, sorted by path. `last` is empty
 /// if it is unknown.
 pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFiles) -> Vec<FileChange> {
-    let has_git = project.iter().any(|file| file.git_status == Some(GitStatus::Tracked));
-    let origin = project.first().and_then(|file| file.origin.as_deref()).filter(|_| !has_git);
+    let origin = project.first().and_then(|file| file.origin.as_deref());
     let [last, project] =
         [last, project].map(|files| files.iter().map(|file| (file.path.as_str(), file)).collect());
     let mut comparison = Comparison { last, project, origin, volume, written_folders: BTreeSet::new() };
-    let written = volume.iter().filter(|(path, entry)| {
-        !entry.is_directory()
-            && !comparison.has(&comparison.last, path)
-            && !comparison.has(&comparison.project, path)
-    });
-    comparison.written_folders = written.map(|(path, _)| parent(path)).collect();
+    comparison.written_folders = comparison.find_written_folders();
     let paths: BTreeSet<&str> = comparison.last.keys().chain(comparison.project.keys()).copied().collect();
     let changes = paths.into_iter().filter(|path| !path.is_empty());
     changes
@@ -73,9 +70,8 @@ pub fn next_manifest(
     let actions: BTreeMap<&str, FileAction> =
         changes.iter().map(|it| (it.path.as_str(), it.action)).collect();
     let is_skipped = |file: &ProjectFile| actions.get(file.path.as_str()) == Some(&FileAction::Skip);
-    let is_left = |file: &ProjectFile| {
-        !actions.contains_key(file.path.as_str()) && volume.get(&file.path) == Some(&VolumeEntry::of(file))
-    };
+    let is_left =
+        |file: &ProjectFile| !actions.contains_key(file.path.as_str()) && volume.contains_key(&file.path);
     let kept = last.iter().filter(|file| is_skipped(file) || is_left(file));
     let mut manifest: Files<'_> = kept.map(|file| (file.path.as_str(), file)).collect();
     manifest.extend(project.iter().filter(|file| !is_skipped(file)).map(|file| (file.path.as_str(), file)));
@@ -98,14 +94,33 @@ type Files<'a> = BTreeMap<&'a str, &'a ProjectFile>;
 struct Comparison<'a> {
     last: Files<'a>,
     project: Files<'a>,
-    /// The directory of a project without Git.
+    /// The directory from which the project was packed.
     origin: Option<&'a str>,
     volume: &'a VolumeFiles,
     /// The folders that directly contain a written file.
     written_folders: BTreeSet<&'a str>,
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    /// Adopted files beside ignored files that were delivered are earlier build output, and no uploads.
+    fn find_written_folders(&self) -> BTreeSet<&'a str> {
+        let is_output = |file: &&ProjectFile| {
+            file.git_status == Some(GitStatus::Ignored)
+                && file.kind != ProjectFileKind::Directory
+                && self.has(&self.last, &file.path)
+        };
+        let with_output: BTreeSet<&str> =
+            self.last.values().copied().filter(is_output).map(|file| parent(&file.path)).collect();
+        let written = self.volume.iter().filter(|(path, entry)| {
+            let is_old_output = **entry == VolumeEntry::Adopted && with_output.contains(parent(path));
+            !(entry.is_directory()
+                || is_old_output
+                || self.is_delivered(path)
+                || self.has(&self.project, path))
+        });
+        written.map(|(path, _)| parent(path)).collect()
+    }
+
     fn action(&self, path: &str) -> Option<FileAction> {
         match (self.last.get(path), self.project.get(path)) {
             // A change of only the mode is no reason for a conflict.
@@ -126,9 +141,13 @@ impl Comparison<'_> {
         if old.kind == ProjectFileKind::Directory || !self.has(&self.last, &old.path) {
             return None;
         }
-        // Without Git, another copy of the project may merely lack its data.
-        let is_deleted = old.git_status == Some(GitStatus::Tracked)
-            || self.origin.is_some() && old.origin.as_deref() == self.origin;
+        // Another copy of the project may merely lack a file that Git does not track.
+        let is_own = self.origin.is_some() && old.origin.as_deref() == self.origin;
+        let is_deleted = match old.git_status {
+            Some(GitStatus::Tracked) => true,
+            Some(GitStatus::Untracked) => is_own,
+            Some(GitStatus::Ignored) | None => false,
+        };
         is_deleted.then_some(FileAction::Remove)
     }
 
@@ -136,7 +155,7 @@ impl Comparison<'_> {
     fn new_directory(&self, new: &ProjectFile) -> Option<FileAction> {
         let path = new.path.as_str();
         if self.volume.contains_key(path) {
-            return self.has(&self.last, path).then_some(FileAction::Update);
+            return self.is_delivered(path).then_some(FileAction::Update);
         }
         (self.obstacle_above(path).is_none() && !self.may_be_data(new)).then_some(FileAction::Add)
     }
@@ -144,13 +163,15 @@ impl Comparison<'_> {
     fn new_file(&self, new: &ProjectFile) -> FileAction {
         let path = new.path.as_str();
         let is_ignored = new.git_status == Some(GitStatus::Ignored);
-        let conflict = if is_ignored { FileAction::Skip } else { FileAction::Conflict };
+        // An adopted file may be build output, which must not stay stale unnoticed.
+        let is_adopted = self.volume.get(path) == Some(&VolumeEntry::Adopted);
+        let conflict = if is_ignored && !is_adopted { FileAction::Skip } else { FileAction::Conflict };
         match self.obstacle_above(path) {
             Some(VolumeEntry::Database) => return FileAction::Skip,
             Some(_) => return conflict,
             None => {}
         }
-        let is_as_delivered = self.has(&self.last, path);
+        let is_as_delivered = self.is_delivered(path);
         if self.has(&self.project, path) && !is_as_delivered {
             return FileAction::Present;
         }
@@ -173,6 +194,12 @@ impl Comparison<'_> {
         new.git_status == Some(GitStatus::Ignored) && self.written_folders.contains(parent(&new.path))
     }
 
+    /// Returns `true` if a path of the volume is as a delivery has left it, or as it was adopted from this checkout.
+    fn is_delivered(&self, path: &str) -> bool {
+        self.has(&self.last, path)
+            || self.origin == Some(ADOPTED_ORIGIN) && self.volume.get(path) == Some(&VolumeEntry::Adopted)
+    }
+
     /// Returns `true` if the volume has the content that one side has at a path.
     fn has(&self, side: &Files<'_>, path: &str) -> bool {
         side.get(path).is_some_and(|file| self.volume.get(path) == Some(&VolumeEntry::of(file)))
@@ -185,7 +212,7 @@ impl Comparison<'_> {
         folders.find_map(|folder| {
             self.volume
                 .get(folder)
-                .filter(|entry| **entry != VolumeEntry::Directory && !self.has(&self.last, folder))
+                .filter(|entry| **entry != VolumeEntry::Directory && !self.is_delivered(folder))
         })
     }
 

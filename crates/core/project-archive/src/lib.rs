@@ -6,9 +6,9 @@
 //! volume. The crate holds no content in memory, and stores nothing.
 
 mod comparison;
-mod content_digest;
 mod difference;
 mod header;
+mod identity;
 mod list;
 mod metadata;
 mod pack;
@@ -22,7 +22,7 @@ use std::io;
 use std::path::PathBuf;
 
 pub use comparison::{VolumeEntry, VolumeFiles, compare, has_same_mode, next_manifest};
-pub use content_digest::{content_digest, path_identity};
+pub use identity::path_identity;
 pub use list::{list, list_over};
 pub use pack::{Packed, Source, pack};
 pub use stream::TarStream;

@@ -302,7 +302,7 @@ components:
           Kind: {type: string, enum: [unknown, missing, file, directory, other]}
           Storage: {type: string, enum: [unknown, local, network]}
           HasContent: {type: boolean, description: Set unless the file is empty or the directory has only directories.}
-          Digest: {type: string, description: 'The digest of a file, or of the names in a directory. Absent if that is large or unreadable.'}
+          HasData: {type: boolean, description: Set if that content is more than the files that a Git checkout tracks.}
           Identity: {type: string, description: The same only for the same file or directory of the same computer.}
 
     VolumeCopyList:

@@ -6,11 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use engine_json::{PathKind, PathStatus, PathStorage};
-use image::Digest;
 use volume::VolumeId;
 
 use crate::Error;
 use crate::engine::{Engine, run_blocking};
+
+/// That of a million files.
+const GIT_INDEX_BYTES_MAX: u64 = 200_000_000;
 
 impl Engine {
     /// Returns the warnings about running containers that mount the files of Docker.
@@ -72,33 +74,66 @@ fn status(path: &Path) -> PathStatus {
     if !matches!(kind, PathKind::File | PathKind::Directory) {
         return PathStatus { kind, storage, ..PathStatus::default() };
     }
-    let digest = project_archive::content_digest(path);
-    let has_content = digest != Some(Digest::of(b""));
-    let (digest, identity) = (digest.map(|digest| digest.to_string()), project_archive::path_identity(path));
-    PathStatus { kind, storage, has_content, digest, identity }
+    let is_empty_file = kind == PathKind::File && path.metadata().is_ok_and(|it| it.len() == 0);
+    let has_content = !is_empty_file && has_file(path, &|_| false);
+    let has_data = has_content && has_untracked_file(path);
+    PathStatus { kind, storage, has_content, has_data, identity: project_archive::path_identity(path) }
+}
+
+/// Returns `true` if a path is or contains a file that is not `known`. A directory that cannot be read may have one.
+fn has_file(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> bool {
+    if is_known(path) || path.ends_with(".git") {
+        return false;
+    }
+    let Ok(entries) = path.read_dir() else { return true };
+    entries
+        .flatten()
+        .map(|it| it.path())
+        .any(|it| if it.is_symlink() { !is_known(&it) } else { has_file(&it, is_known) })
+}
+
+/// A daemon must not run Git in the checkout of a user, and so reads the index: each path in it is followed by a zero byte,
+/// and preceded by one and its length. With a compressed index, files count as untracked.
+fn has_untracked_file(path: &Path) -> bool {
+    let index_of = |dir: &Path| dir.join(".git/index");
+    let is_checkout = |dir: &&Path| {
+        index_of(dir).metadata().is_ok_and(|it| it.is_file() && it.len() <= GIT_INDEX_BYTES_MAX)
+    };
+    let Some(root) = path.ancestors().find(is_checkout) else { return true };
+    let index = std::fs::read(index_of(root)).unwrap_or_default();
+    let tracked: BTreeSet<&[u8]> =
+        index.split(|byte| *byte == 0).filter_map(|it| it.get(1..)).filter(|it| !it.is_empty()).collect();
+    has_file(path, &|file| {
+        file.ends_with(".env")
+            || file.strip_prefix(root).is_ok_and(|it| tracked.contains(it.as_os_str().as_encoded_bytes()))
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
-    fn copies_have_the_same_digest_but_not_the_same_identity() {
-        let dir = tempfile::tempdir().unwrap();
-        let [a, b] = ["a", "b"].map(|name| dir.path().join(name));
-        for path in [&a, &b] {
-            fs::create_dir_all(path.join("sub")).unwrap();
-            assert!(!status(path).has_content);
-            fs::write(path.join("sub/file"), "text").unwrap();
+    fn plain_checkout_has_no_data() {
+        let checkout = "touch site/page site/sub/a; git init -q; git add -f site";
+        let [with_settings, with_upload] =
+            ["site/.env other", "site/sub/upload"].map(|it| format!("{checkout}; touch {it}"));
+        for (script, expected) in [
+            ("true", (false, false)),
+            ("touch site/page", (true, true)),
+            (checkout, (true, false)),
+            (with_settings.as_str(), (true, false)),
+            (with_upload.as_str(), (true, true)),
+        ] {
+            let (dir, mut shell) = (tempfile::tempdir().unwrap(), std::process::Command::new("sh"));
+            shell.args(["-ec", &format!("mkdir -p site/sub; {script}")]).current_dir(&dir);
+            assert!(shell.status().unwrap().success());
+
+            let [site, same, other] =
+                ["site", "site/sub/..", "site/sub"].map(|it| status(&dir.path().join(it)));
+
+            assert_eq!((site.has_content, site.has_data), expected, "{script}");
+            assert!(site.identity == same.identity && site.identity != other.identity);
         }
-        assert!(status(&a).digest.is_some() && status(&a).digest == status(&b).digest);
-        assert!(status(&a).identity != status(&b).identity && status(&a) == status(&a.join("sub/..")));
-
-        fs::write(b.join("large"), vec![1; 2 << 20]).unwrap();
-
-        assert!(status(&a).digest != status(&b).digest);
-        assert!(status(&b.join("large")).has_content && status(&b.join("large")).digest.is_none());
     }
 }

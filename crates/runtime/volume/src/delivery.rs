@@ -60,9 +60,9 @@ impl Volumes {
         if model::is_host_directory(name) {
             return host_path::plan(name, files).map_err(Error::content("read", name));
         }
-        let (listing, last) = self.list_for_delivery(name, last, files)?;
+        let listing = self.list_for_delivery(name, last, files)?;
         Ok(DeliveryPlan {
-            changes: project_archive::compare(&last, files, &listing.entries),
+            changes: project_archive::compare(last, files, &listing.entries),
             ..DeliveryPlan::default()
         })
     }
@@ -78,22 +78,16 @@ impl Volumes {
         self.disk.interrupted_delivery(name)
     }
 
-    /// Returns what a volume has, and what counts as its last delivery.
     fn list_for_delivery(
         &self,
         name: &str,
         last: &[ProjectFile],
         files: &[ProjectFile],
-    ) -> Result<(Listing, Vec<ProjectFile>), Error> {
-        let (volume, to_error) = (self.get(name)?, Error::content("read", name));
-        let mut listing = Listing::read(&volume.mount_point, last, files).map_err(&to_error)?;
-        let mut delivered = last.to_vec();
-        if let Some(time) = label::PROJECT_ADOPTED.text_in(&volume.labels).and_then(|text| text.parse().ok())
-        {
-            delivered
-                .extend(listing.mark_adopted(&volume.mount_point, last, files, time).map_err(&to_error)?);
-        }
-        Ok((listing, delivered))
+    ) -> Result<Listing, Error> {
+        let volume = self.get(name)?;
+        let adopted_at = label::PROJECT_ADOPTED.text_in(&volume.labels).and_then(|text| text.parse().ok());
+        Listing::read_adopted(&volume.mount_point, last, files, adopted_at)
+            .map_err(Error::content("read", name))
     }
 
     fn deliver_from(
@@ -120,8 +114,8 @@ impl Volumes {
         let mount_lock = self.lock().get(name)?.mount_lock.clone();
         let _guard = lock(&mount_lock);
         let to_error = Error::content("deliver files to", name);
-        let (listing, last) = self.list_for_delivery(name, last, files)?;
-        let changes = project_archive::compare(&last, files, &listing.entries);
+        let listing = self.list_for_delivery(name, last, files)?;
+        let changes = project_archive::compare(last, files, &listing.entries);
         let with_action = |actions: &'static [FileAction]| {
             changes
                 .iter()
@@ -141,10 +135,8 @@ impl Volumes {
 
         // A full disk is noticed before anything has changed.
         let writer = Writer::stage(data, &listing, Content { kind, locate }, &written).map_err(&to_error)?;
-        self.disk.stage_manifest(
-            name,
-            &project_archive::next_manifest(&last, files, &listing.entries, &changes),
-        )?;
+        self.disk
+            .stage_manifest(name, &project_archive::next_manifest(last, files, &listing.entries, &changes))?;
         self.disk.begin_delivery(name, source)?;
         writer.commit(&removed).map_err(&to_error)?;
         self.disk.commit_manifest(name)?;

@@ -1,6 +1,5 @@
 //! The client's part of an adoption: it finds the data in its checkout, and has the cluster copy it.
 
-use std::collections::VecDeque;
 use std::fs::Metadata;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,14 +7,12 @@ use std::time::SystemTime;
 
 use anyhow::Result;
 use client::{Context, Route, operation};
-use engine_json::{GitStatus, LocalData, StackPlan};
+use engine_json::{LocalData, StackPlan};
 
 use super::git::FileStatuses;
 use super::planning::Planning;
 use super::volume_source::{has_database_files, is_local_sqlite};
 
-/// The size of the sample of files, from the top. Uploads may be millions.
-const REPORTED_FILES_MAX: usize = 1000;
 /// The names of untracked files that no application writes.
 const SETTINGS: [&str; 2] = [".git", ".env"];
 
@@ -37,12 +34,10 @@ impl Planning {
     }
 }
 
-/// Returns the databases and the untracked files in a source.
+/// Looks for databases in a source, and for files that other clones lack.
 pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
-    let digest = project_archive::content_digest(root).map(|digest| digest.to_string());
-    let (mut data, mut pending) =
-        (LocalData { digest, ..LocalData::default() }, VecDeque::from([PathBuf::new()]));
-    while let Some(relative) = pending.pop_front() {
+    let (mut data, mut pending) = (LocalData::default(), vec![PathBuf::new()]);
+    while let Some(relative) = pending.pop() {
         let (path, name) =
             (PathBuf::from_iter(root.join(&relative).components()), relative.to_string_lossy());
         let Ok(metadata) = (if name.is_empty() { path.metadata() } else { path.symlink_metadata() }) else {
@@ -56,17 +51,28 @@ pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
             let names = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
             let names = names.filter(|it| SETTINGS.iter().all(|setting| it != *setting));
             pending.extend(names.map(|it| relative.join(it)));
-        } else if git.of(&name) != GitStatus::Tracked && data.files.len() < REPORTED_FILES_MAX {
-            data.files.insert(name.into_owned(), nanoseconds(metadata.created().or(metadata.modified())));
+        } else {
+            data.has_files |= !git.is_committed(&name);
         }
     }
     data
 }
 
-/// Returns `true` if an untracked path is as it was at an adoption. A readable directory may have later files.
-pub(super) fn is_unchanged_since(path: &Path, adopted_at: i64) -> bool {
+/// Returns `true` if a path has only data that is as it was at an adoption. `name` is its path in the source.
+pub(super) fn is_adopted(path: &Path, name: &str, git: &FileStatuses, adopted_at: i64) -> bool {
     let is_older = |it: &Metadata| nanoseconds(it.modified()).max(nanoseconds(it.created())) <= adopted_at;
-    path.symlink_metadata().is_ok_and(|it| if it.is_dir() { path.read_dir().is_err() } else { is_older(&it) })
+    let Ok(metadata) = (if name.is_empty() { path.metadata() } else { path.symlink_metadata() }) else {
+        return false;
+    };
+    if !metadata.is_dir() {
+        return is_older(&metadata) && !git.is_committed(name);
+    }
+    let Ok(entries) = path.read_dir() else { return true };
+    is_older(&metadata)
+        && entries.flatten().all(|entry| {
+            let inner = Path::new(name).join(entry.file_name());
+            is_adopted(&entry.path(), &inner.to_string_lossy(), git, adopted_at)
+        })
 }
 
 /// Returns 0 for a time that the file system does not record.
@@ -83,10 +89,10 @@ mod tests {
 
     #[test]
     fn data_is_a_database_or_what_git_does_not_track() {
-        for (files, expected, has_database) in [
-            ("main .env .git/HEAD", "", false),
-            ("main uploads/a.png", "uploads/a.png", false),
-            ("main db/PG_VERSION", "", true),
+        for (files, has_files, has_database) in [
+            ("main .env .git/HEAD", false, false),
+            ("main uploads/a.png", true, false),
+            ("main db/PG_VERSION", false, true),
         ] {
             let dir = tempfile::tempdir().unwrap();
             for path in files.split(' ').map(|name| dir.path().join(name)) {
@@ -96,19 +102,26 @@ mod tests {
 
             let data = find_data(dir.path(), &FileStatuses::tracking("main"));
 
-            assert_eq!(Vec::from_iter(data.files.into_keys()).join(" "), expected);
+            assert_eq!(data.has_files, has_files, "{files}");
             assert_eq!(data.database_changed_at.is_some(), has_database, "{files}");
         }
     }
 
     #[test]
-    fn only_a_file_from_before_the_adoption_is_left_out() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("upload");
-        fs::write(&file, "1").unwrap();
+    fn only_data_from_before_the_adoption_is_left_out() {
+        let (dir, mut git) = (tempfile::tempdir().unwrap(), FileStatuses::tracking("seed"));
+        fs::create_dir(dir.path().join("uploads")).unwrap();
+        for name in ["seed", "uploads/a"] {
+            fs::write(dir.path().join(name), "1").unwrap();
+        }
+        let adopted = |git: &FileStatuses, time| {
+            ["", "seed", "uploads", "uploads/a"]
+                .map(|name| is_adopted(&dir.path().join(name), name, git, time))
+        };
 
-        assert!(is_unchanged_since(&file, i64::MAX));
-        assert!(!is_unchanged_since(&file, 1));
-        assert!(!is_unchanged_since(dir.path(), i64::MAX));
+        assert_eq!(adopted(&git, 1), [false; 4]);
+        assert_eq!(adopted(&git, i64::MAX), [false, false, true, true]);
+        git.modified.insert("seed".to_owned());
+        assert_eq!(adopted(&git, i64::MAX), [true; 4]);
     }
 }

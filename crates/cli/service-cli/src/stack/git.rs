@@ -62,6 +62,8 @@ pub(super) struct FileStatuses {
     root: Option<PathBuf>,
     /// The files that are not ignored, and nested repositories that are no submodules.
     listed: BTreeMap<String, GitStatus>,
+    /// The tracked files that differ from their version in the index.
+    pub modified: BTreeSet<String>,
     /// The tracked files that a sparse checkout leaves out.
     pub sparse: BTreeSet<String>,
     /// The submodules that are not checked out.
@@ -89,6 +91,11 @@ impl FileStatuses {
         for file in untracked.split_terminator('\0') {
             let name = self.name_of(&checkout.join(file));
             self.listed.extend(name.map(|name| (name, GitStatus::Untracked)));
+        }
+        let modified = run(checkout, &["ls-files", "-z", "--modified", "--", &scope]).await?;
+        for file in modified.split_terminator('\0') {
+            let name = self.name_of(&checkout.join(file));
+            self.modified.extend(name);
         }
         let mut submodules = Vec::new();
         // Each line is `TAG MODE OBJECT STAGE\tPATH`.
@@ -170,7 +177,12 @@ impl FileStatuses {
         Self { root: Some(PathBuf::new()), listed, ..Self::default() }
     }
 
-    pub(super) fn has_repository(&self) -> bool {
+    /// Returns `true` for a file that is as other clones have it. An application may have written any other.
+    pub(super) fn is_committed(&self, path: &str) -> bool {
+        self.of(path) == GitStatus::Tracked && !self.modified.contains(path)
+    }
+
+    fn has_repository(&self) -> bool {
         self.root.is_some()
     }
 
@@ -265,7 +277,7 @@ mod tests {
         let dir = checkout(
             "mkdir -p site/theme site/cache; echo 'log' | tee .gitignore site/theme/.gitignore
              touch 'site/ a' site/log site/cache/log site/theme/page site/theme/log
-             (cd site/theme; save); save; touch site/new site/theme/new",
+             (cd site/theme; save); save; touch site/new site/theme/new; echo 1 >site/theme/page",
         );
 
         let statuses = FileStatuses::read(&dir.path().join("site")).await.unwrap();
@@ -273,6 +285,7 @@ mod tests {
         let found =
             [" a", "new", "log", "theme/page", "theme/new", "theme/log"].map(|path| statuses.of(path));
         assert_eq!(found, [Tracked, Untracked, Ignored, Tracked, Untracked, Ignored]);
+        assert_eq!([" a", "new", "theme/page"].map(|path| statuses.is_committed(path)), [true, false, false]);
         let ignored = ["", "theme", "log", "cache"].map(|path| statuses.ignores_all_of(path));
         assert_eq!(ignored, [false, false, true, true]);
         assert_eq!(FileStatuses::read(&dir.path().join("site/ a")).await.unwrap().of(""), Tracked);

@@ -40,7 +40,7 @@ pub(super) fn inspect(path: &Path) -> LocalPath {
 /// The archives of one command.
 pub(super) struct Archives {
     stack: String,
-    /// The [`ProjectFile::origin`] of files outside of a checkout.
+    /// See [`ProjectFile::origin`].
     origin: Option<String>,
     /// The paths whose content may be sent to the cluster.
     allowed: Vec<PathBuf>,
@@ -111,12 +111,22 @@ impl Archives {
         if is_volume && answer.kind == PathKind::Missing {
             return Ok(());
         }
-        let git = FileStatuses::read(&path).await?;
+        let (mut git, running) = (FileStatuses::read(&path).await?, queries.running_archives.get(&path));
+        let is_adopted = queries.adopted.contains_key(&path);
+        if is_adopted && !git.modified.is_empty() {
+            // A delivered file is no data, also if a reset of the index has made it a modified one.
+            let files: Option<Vec<ProjectFile>> =
+                self.ask_cluster(context, running.and_then(Option::as_deref), "").await?;
+            let is_same = |it: &ProjectFile| {
+                std::fs::read(path.join(&it.path))
+                    .is_ok_and(|bytes| Digest::of(&bytes).to_string() == it.digest)
+            };
+            git.modified.retain(|name| !files.iter().flatten().any(|it| it.path == *name && is_same(it)));
+        }
         let mut tree = self.read(answer, &git, queries)?;
         if let Some(name) = self.replaced_env_file.as_ref().and_then(|file| file.strip_prefix(&path).ok()) {
             tree.remove(&*name.to_string_lossy());
         }
-        let running = queries.running_archives.get(&path);
         if let Some(running) = running {
             tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
         }
@@ -138,13 +148,8 @@ impl Archives {
             }
             let status_of = |name: &String| (name.clone(), git.of(if is_file { "" } else { name.as_str() }));
             source.statuses = source.tree.keys().map(status_of).collect();
-            let origin = if queries.adopted.contains_key(&path) {
-                Some(engine_json::ADOPTED_ORIGIN.to_owned())
-            } else {
-                self.origin.clone().filter(|_| !git.has_repository())
-            };
-            // Omitted files would count as deleted.
-            source.origin = origin.filter(|_| answer.omission.is_none());
+            source.origin =
+                if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };
         }
         let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
         let name = upload.packed.archive.to_string();

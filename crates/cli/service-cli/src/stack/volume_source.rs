@@ -10,7 +10,7 @@ use engine_json::{GitStatus, Omission, PackedSource};
 use project_archive::tree::{self, Entry};
 use project_archive::{BYTES_MAX, ENTRIES_MAX, Tree};
 
-use super::adoption::is_unchanged_since;
+use super::adoption::is_adopted;
 use super::git::FileStatuses;
 
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
@@ -33,7 +33,7 @@ pub(super) struct VolumeSource<'a> {
     pub databases: &'a [PathBuf],
     /// Set if the volume does not exist yet. Only then it can get a database.
     pub is_new: bool,
-    /// The time at which the volume has adopted this very path. The untracked files from before belong to the application.
+    /// The time at which the volume has adopted this very path. The data from before belongs to the application.
     pub adopted_at: Option<i64>,
 }
 
@@ -46,13 +46,8 @@ impl VolumeSource<'_> {
         };
         let is_optional =
             |name: &str| self.statuses.ignores_all_of(name) && !(self.is_new && self.may_be_data(name));
-        let result = match self.read_without(&is_optional, answer) {
-            Ok((_, optional)) => self.read_without_largest(optional, answer),
-            // Without Git, nothing tells the code from local files.
-            Err(_) if !self.is_new && !self.statuses.has_repository() => self.read_without(&|_| true, answer),
-            Err(_) => return Err(error),
-        };
-        let (content, omitted) = result?;
+        let Ok((_, optional)) = self.read_without(&is_optional, answer) else { return Err(error) };
+        let (content, omitted) = self.read_without_largest(optional, answer)?;
         let paths = omitted.iter().map(|name| self.path(name)).collect();
         answer.omission = Some(Omission { paths, reason: format::error_chain(&error) });
         Ok(content)
@@ -84,15 +79,14 @@ impl VolumeSource<'_> {
         let mut omitted = Vec::new();
         answer.databases.clear();
         let content = tree::read_except(self.root, self.allowed, &mut |name| {
-            let adopted_at = self.adopted_at.filter(|_| self.statuses.of(name) != GitStatus::Tracked);
-            if adopted_at.is_some_and(|time| is_unchanged_since(&self.path(name), time)) {
+            let path = self.path(name);
+            if self.adopted_at.is_some_and(|time| is_adopted(&path, name, self.statuses, time)) {
                 return true;
             }
             if is_omitted(name) {
                 omitted.push(name.to_owned());
                 return true;
             }
-            let path = self.path(name);
             let is_database = has_database_files(&path) || self.is_local_sqlite(name);
             if !self.is_new {
                 let mut databases = SQLITE_SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(suffix));
@@ -159,16 +153,20 @@ mod tests {
 
     /// Reads a repository that ignores all but `main`. Returns the files, the omitted paths and the databases.
     fn read(script: &str, is_new: bool) -> Option<[String; 3]> {
+        read_with(&FileStatuses::tracking("main"), script, is_new)
+    }
+
+    fn read_with(statuses: &FileStatuses, script: &str, is_new: bool) -> Option<[String; 3]> {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().canonicalize().unwrap();
         let setup = format!("echo 1 >main && {script}");
         let mut shell = std::process::Command::new("sh");
         assert!(shell.args(["-c", &setup]).current_dir(&root).status().unwrap().success());
-        let (statuses, mounted) = (FileStatuses::tracking("main"), [root.clone(), root.join("mounted")]);
+        let mounted = [root.clone(), root.join("mounted")];
         let source = VolumeSource {
             root: &root,
             allowed: &mounted,
-            statuses: &statuses,
+            statuses,
             mounted: &mounted,
             databases: &[],
             is_new,
@@ -208,6 +206,11 @@ mod tests {
             let dump = "truncate -s 200M dump && mkdir dist && touch dist/x";
             assert_eq!(read(dump, is_new).unwrap(), ["dist dist/x main", "dump", ""]);
         }
+    }
+
+    #[test]
+    fn without_git_a_path_that_cannot_be_packed_is_an_error() {
+        assert_eq!(read_with(&FileStatuses::default(), "ln -s /bin/sh sh", false), None);
     }
 
     #[test]

@@ -32,10 +32,11 @@ fn files(words: &str) -> Vec<ProjectFile> {
     all.into_values().collect()
 }
 
-/// Like [`files`]. The content `database` stands for an exclusive directory.
+/// Like [`files`]. The content `database` stands for an exclusive directory, and `adopted` for an adopted file.
 fn volume(words: &str) -> VolumeFiles {
     let entry = |file: &ProjectFile| match file.digest.as_str() {
         "database" => VolumeEntry::Database,
+        "adopted" => VolumeEntry::Adopted,
         _ => VolumeEntry::of(file),
     };
     files(words).iter().map(|file| (file.path.clone(), entry(file))).collect()
@@ -138,9 +139,9 @@ fn from(origin: Option<&str>, words: &str) -> Vec<ProjectFile> {
 
 #[test]
 fn adopted_checkout_deletes_only_the_files_that_it_has_added() {
-    let (mut manifest, mut volume) = (Vec::new(), volume("adopted=1"));
+    let (mut manifest, mut volume) = (Vec::new(), volume("adopted=adopted"));
 
-    for words in ["?adopted=1 ?added=1", "?adopted=2 ?added=2", "?other=1"] {
+    for words in ["?added=1", "?adopted=2 ?added=2", "?other=1"] {
         let project = from(Some(ADOPTED_ORIGIN), words);
         let changes = compare(&manifest, &project, &volume);
         manifest = next_manifest(&manifest, &project, &volume, &changes);
@@ -151,7 +152,7 @@ fn adopted_checkout_deletes_only_the_files_that_it_has_added() {
 }
 
 #[test]
-fn without_git_only_the_directory_that_has_delivered_a_file_deletes_it() {
+fn only_the_directory_that_has_delivered_an_untracked_file_deletes_it() {
     for (last, next, present, is_removed) in [
         (Some("laptop"), Some("laptop"), "a=1 b=1", true),
         (Some("laptop"), Some("laptop"), "a=1 b=9", false),
@@ -159,11 +160,39 @@ fn without_git_only_the_directory_that_has_delivered_a_file_deletes_it() {
         (Some("laptop"), None, "a=1 b=1", false),
         (None, None, "a=1 b=1", false),
     ] {
-        let changes = compare(&from(last, "?a=1 ?b=1"), &from(next, "?a=1"), &volume(present));
+        let changes =
+            compare(&from(last, "a=1 ?b=1 !c=1"), &from(next, "a=1"), &volume(&format!("{present} c=1")));
 
         let removal = FileChange { path: "b".to_owned(), action: FileAction::Remove };
         assert_eq!(changes, Vec::from_iter(is_removed.then_some(removal)), "{last:?} {next:?} {present}");
     }
+}
+
+#[test]
+fn adopted_files_are_a_delivery_of_their_checkout_and_conflict_with_others() {
+    let (build, adopted) = ("!index=2 !js/new=2", "index=adopted js/old=adopted");
+    for (origin, last, project, present, expected) in [
+        (ADOPTED_ORIGIN, "", build, adopted, "Update index, Add js/new"),
+        (ADOPTED_ORIGIN, "", build, "index=9 js/old=adopted js/photo=9", "Skip index, Skip js/new"),
+        ("laptop", "", build, adopted, "Conflict index, Skip js/new"),
+        ("laptop", "!index=1 !js/a=1", build, "index=1 js/a=1 js/old=adopted", "Update index, Add js/new"),
+        ("laptop", "", "seed=1", "seed=adopted", "Conflict seed"),
+    ] {
+        let changes = compare(&files(last), &from(Some(origin), project), &volume(present));
+
+        let found = Vec::from_iter(changes.iter().map(|it| format!("{:?} {}", it.action, it.path)));
+        assert_eq!(found.join(", "), expected, "{origin} | {last} | {present}");
+    }
+}
+
+#[test]
+fn accepted_conflict_is_remembered_while_another_checkout_lacks_the_file() {
+    let (mut manifest, mut volume) = (Vec::new(), volume("env=adopted"));
+
+    assert_eq!(deliver(&mut manifest, "!env=1", &mut volume), ["env"]);
+    deliver(&mut manifest, "", &mut volume);
+
+    assert!(compare(&manifest, &files("!env=1"), &volume).is_empty());
 }
 
 #[test]

@@ -65,6 +65,25 @@ pub(crate) fn keep_adopted_volumes(view: &View, spec: &mut ServiceSpec) {
         let mut services = view.services_of_stack(&adoption.stack);
         if services.any(|it| it.requested_spec().mounts().any(|mount| mount.source == binding.name)) {
             adoption.redirect(&binding.name, spec);
+            name_first_archive(view, &binding.name, spec);
+        }
+    }
+}
+
+/// A spec from before the first delivery names no archive, and would take no files back. That delivery has replaced no
+/// adopted file, so its archive stands for them.
+fn name_first_archive(view: &View, volume: &str, spec: &mut ServiceSpec) {
+    let Some(service) = view.service_by_name(&spec.name) else { return };
+    let lacks_archive = |mount: &Mount| mount.project_source() == Some(model::EMPTY_PROJECT_SOURCE);
+    for mount in spec.task.container.mounts.iter_mut().filter(|it| it.source == volume && lacks_archive(it)) {
+        let good =
+            view.revisions_of_service(service.id).filter(|it| it.state == model::RevisionState::Succeeded);
+        let first = good
+            .flat_map(|revision| revision.spec.mounts())
+            .find(|it| it.source == volume && it.target == mount.target && !lacks_archive(it))
+            .and_then(Mount::project_source);
+        if let (Some(archive), MountKind::Volume(options)) = (first, &mut mount.kind) {
+            options.labels.insert(label::PROJECT_SOURCE.name.to_owned(), archive.to_owned());
         }
     }
 }

@@ -3,9 +3,12 @@
 //! Such data is adopted, or the deployment is refused: it is never ignored, and never merged into a volume. A node's *own
 //! checkout* is the very directory from which the client deploys.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use engine_json::{FileAction, LocalData, NodePaths, PathKind, PlannedAdoption, Risk, RiskFinding};
+use engine_json::{
+    FileAction, GitStatus, LocalData, NodePaths, PathKind, PlannedAdoption, Risk, RiskFinding,
+};
 use model::FormatVersion;
 
 use super::conversion::{Converter, VolumeRoot};
@@ -17,14 +20,17 @@ use super::volume_source::VolumeSource;
 /// What is known about a volume whose source is in a node's own checkout.
 struct Evidence<'a> {
     data: &'a LocalData,
-    /// Set if the volume does not exist, or if the user wants it replaced.
-    is_replaceable: bool,
+    is_new: bool,
+    /// Set if the user wants volumes that have diverged replaced.
+    replaces: bool,
     /// Set if all its services can run on that node.
     can_run: bool,
     /// The time at which it has adopted this path.
     adopted_at: Option<i64>,
-    /// Set if the checkout has a file from before the volume, which the volume lacks.
-    has_older_file: bool,
+    /// Set if the checkout has data that a delivery does not bring.
+    lacks_files: bool,
+    /// Set if the volume has a database.
+    keeps_database: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,22 +42,27 @@ enum Verdict {
     WrongNode,
     /// The volume lacks data of the checkout.
     Diverged,
+    /// Each has data that the other lacks, and the checkout has no database to replace that of the volume.
+    Incomplete,
 }
 
 fn decide(evidence: &Evidence<'_>) -> Verdict {
-    let Evidence { data, is_replaceable, can_run, adopted_at, has_older_file } = *evidence;
+    let Evidence { data, is_new, replaces, can_run, adopted_at, lacks_files, keeps_database } = *evidence;
     let has_database = data.database_changed_at.is_some();
-    if !has_database && (data.files.is_empty() || !can_run) {
-        return Verdict::Deliver;
+    let has_data = has_database || data.has_files && can_run;
+    let has_diverged = lacks_files || data.database_changed_at > adopted_at;
+    let needs_data = has_data && (is_new || has_diverged);
+    if !needs_data {
+        Verdict::Deliver
+    } else if !is_new && keeps_database && !has_database {
+        Verdict::Incomplete
+    } else if !is_new && !replaces {
+        Verdict::Diverged
+    } else if can_run {
+        Verdict::Adopt
+    } else {
+        Verdict::WrongNode
     }
-    if is_replaceable {
-        return if can_run { Verdict::Adopt } else { Verdict::WrongNode };
-    }
-    let has_diverged = match adopted_at {
-        Some(adopted_at) => data.database_changed_at.is_some_and(|changed_at| changed_at > adopted_at),
-        None => has_database || has_older_file,
-    };
-    if has_diverged { Verdict::Diverged } else { Verdict::Deliver }
 }
 
 impl<'p, 'a> Converter<'p, 'a> {
@@ -64,21 +75,13 @@ impl<'p, 'a> Converter<'p, 'a> {
             self.adopt(root, node, host);
             return false;
         }
-        let has_content = |node: &&NodePaths| status(node, root.path).has_content;
         let own = self.own_nodes(root.path, root.path);
-        if own.is_empty() && !(root.is_new && self.facts.nodes.iter().any(|node| has_content(&node))) {
-            return true;
-        }
-        let Some(data) = self.planner.request.project.data.get(root.path) else {
-            self.planner.queries.client.data.insert(root.path.to_owned());
-            return false;
-        };
         if let Some(node) = own.iter().find(|node| self.can_run(root, node)).or(own.first()) {
-            return self.check_own_checkout(root, node, data);
+            return self.check_own_checkout(root, node);
         }
-        let differs =
-            |node: &&NodePaths| data.digest.is_none() || status(node, root.path).digest != data.digest;
-        if let Some(nodes) = node_names(self.facts.nodes.iter().filter(has_content).filter(differs)) {
+        let with_data =
+            self.facts.nodes.iter().filter(|node| root.is_new && status(node, root.path).has_data);
+        if let Some(nodes) = node_names(with_data) {
             let text = format!("it would start without the data at {} on {nodes}", root.path.display());
             let remedy = format!("to adopt that data, run `{}` in the checkout there", self.command(&[]));
             self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
@@ -100,21 +103,29 @@ impl<'p, 'a> Converter<'p, 'a> {
         Some(format!("{} on node {}", format::escape::line(&adoption.path), node.node))
     }
 
-    fn check_own_checkout(&mut self, root: &VolumeRoot<'_>, node: &NodePaths, data: &LocalData) -> bool {
+    fn check_own_checkout(&mut self, root: &VolumeRoot<'_>, node: &NodePaths) -> bool {
+        let project = &self.planner.request.project;
+        let Some(data) = project.data.get(root.path) else {
+            self.planner.queries.client.data.insert(root.path.to_owned());
+            return false;
+        };
         let binding = self.planner.view.volume_binding(&root.volume);
         let adoption =
             binding.and_then(|it| it.adoption.as_ref()).filter(|it| Path::new(&it.path) == root.path);
         let adopted_at = adoption.and_then(|it| it.completed_at).map(|time| time.0);
-        let plans = self.planner.observed.deliveries.get(&root.volume).into_iter().flatten();
-        let has_older_file = plans.flat_map(|plan| &plan.changes).any(|change| {
-            let times = data.files.get(&change.path).zip(binding);
-            matches!(change.action, FileAction::Add | FileAction::Skip | FileAction::Conflict)
-                && times.is_some_and(|(created_at, binding)| *created_at < binding.meta.created_at.0)
-        });
-        let is_replaceable = root.is_new || self.planner.request.project.replaces_volumes;
-        let can_run = self.can_run(root, node);
+        let lacking = self.undelivered_data(root, adopted_at.is_some());
+        let evidence = Evidence {
+            data,
+            is_new: root.is_new,
+            replaces: project.replaces_volumes,
+            can_run: self.can_run(root, node),
+            adopted_at,
+            lacks_files: !lacking.is_empty(),
+            keeps_database: binding.is_some_and(|it| !it.databases.is_empty())
+                || root.users.iter().any(|user| self.is_database(&user.mount.source)),
+        };
         let (name, volume) = (self.facts.names.relative(root.path), &root.volume);
-        match decide(&Evidence { data, is_replaceable, can_run, adopted_at, has_older_file }) {
+        match decide(&evidence) {
             Verdict::Deliver => {}
             Verdict::Adopt => {
                 self.adopt(root, node, root.path);
@@ -129,17 +140,52 @@ impl<'p, 'a> Converter<'p, 'a> {
                 self.refuse(root.source, &text);
                 return false;
             }
-            Verdict::Diverged => {
-                let text = format!("{name} on node {} has data that volume {volume} lacks", node.node);
-                let remedy = format!(
-                    "to run with that data, and set the volume aside, run `{}`; otherwise move it out of the project",
-                    self.command(&["--adopt"])
-                );
+            verdict @ (Verdict::Diverged | Verdict::Incomplete) => {
+                let files = if lacking.is_empty() {
+                    "a database".to_owned()
+                } else {
+                    format::abridged(lacking).join(", ")
+                };
+                let text =
+                    format!("{name} on node {} has data that volume {volume} lacks ({files})", node.node);
+                let way = if verdict == Verdict::Diverged {
+                    format!(
+                        "to run with that data, and set the volume aside, run `{}`",
+                        self.command(&["--adopt"])
+                    )
+                } else {
+                    "to keep that data, copy it with `drover cp`".to_owned()
+                };
+                let remedy = format!("{way}; otherwise move it out of the project");
                 self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
             }
         }
         self.planner.queries.client.adopted.extend(adopted_at.map(|time| (root.path.to_owned(), time)));
         true
+    }
+
+    /// Returns the ignored files that a delivery would skip, and the mounts that are neither adopted nor packed. Files
+    /// beside the compose file are those of the administrator.
+    fn undelivered_data(&self, root: &VolumeRoot<'_>, is_adopted: bool) -> Vec<String> {
+        let project = &self.planner.request.project;
+        let Some(packed) = project.sources.iter().find(|it| it.query.path == root.path && !root.is_new)
+        else {
+            return Vec::new();
+        };
+        let files = packed.archive.iter().filter_map(|archive| project.files.get(archive)).flatten();
+        let ignored: BTreeSet<&String> =
+            files.filter(|it| it.git_status == Some(GitStatus::Ignored)).map(|it| &it.path).collect();
+        let plans = self.planner.observed.deliveries.get(&root.volume).into_iter().flatten();
+        let skipped = plans
+            .flat_map(|plan| &plan.changes)
+            .filter(|it| it.action == FileAction::Skip && ignored.contains(&it.path));
+        let mut paths = BTreeSet::from_iter(skipped.map(|it| root.path.join(&it.path)));
+        paths.retain(|path| !root.is_file && path.parent() != Some(project.dir.as_path()));
+        for path in root.users.iter().map(|user| &user.mount.source).filter(|_| !is_adopted) {
+            let is_omitted = packed.omission.iter().flat_map(|it| &it.paths).any(|it| path.starts_with(it));
+            paths.extend((is_omitted || packed.error.is_some()).then(|| path.clone()));
+        }
+        paths.iter().map(|path| self.facts.names.relative(path)).collect()
     }
 
     /// Returns the node on which the stack has used a host path, unless none has that path.
@@ -169,20 +215,16 @@ impl<'p, 'a> Converter<'p, 'a> {
 
     /// Returns `true` if the services of a volume may run on a node, and have their other data there.
     fn can_run(&self, root: &VolumeRoot<'_>, node: &NodePaths) -> bool {
-        let (facts, replaces) = (self.facts, self.planner.request.project.replaces_volumes);
+        let replaces = self.planner.request.project.replaces_volumes;
         let is_bound_elsewhere = |service: &String| {
             let copies = self.planner.view.volume_bindings().flat_map(|binding| &binding.copies);
             copies
                 .filter(|(id, _)| id.to_string() != node.node_id)
                 .any(|(_, it)| it.replicas.contains_key(service))
         };
-        let mut users = self
-            .decisions
-            .iter()
-            .filter(|(source, it)| it.volume(facts, source).as_ref() == Some(&root.volume));
         // Volumes that are replaced leave their node.
         node.available
-            && users.all(|(source, _)| {
+            && root.users.iter().all(|source| {
                 source.eligible.contains(&node.node_id)
                     && (replaces || !root.is_new || !is_bound_elsewhere(&source.mount.service))
             })
@@ -223,7 +265,7 @@ impl<'p, 'a> Converter<'p, 'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Adopt, Deliver, Diverged, WrongNode};
+    use super::Verdict::{Adopt, Deliver, Diverged, Incomplete, WrongNode};
     use super::*;
 
     #[test]
@@ -235,25 +277,31 @@ mod tests {
             ("new upload drained", Deliver),
             ("new database drained", WrongNode),
             ("upload", Deliver),
-            ("upload older", Diverged),
+            ("upload skipped", Diverged),
+            ("upload skipped adopted-later", Diverged),
+            ("upload skipped flag", Adopt),
+            ("upload flag", Deliver),
+            ("database flag adopted-later", Deliver),
+            ("database flag adopted-earlier live", Adopt),
+            ("upload skipped live", Incomplete),
+            ("upload skipped live flag", Incomplete),
             ("database", Diverged),
             ("database drained", Diverged),
-            ("database upload older adopted-later", Deliver),
+            ("database upload adopted-later", Deliver),
             ("database adopted-earlier", Diverged),
             ("new database adopted-earlier", Adopt),
         ] {
             let has = |word: &str| words.split(' ').any(|it| it == word);
-            let data = LocalData {
-                files: has("upload").then(|| ("upload".to_owned(), 1)).into_iter().collect(),
-                database_changed_at: has("database").then_some(2),
-                digest: None,
-            };
+            let data =
+                LocalData { has_files: has("upload"), database_changed_at: has("database").then_some(2) };
             let evidence = Evidence {
                 data: &data,
-                is_replaceable: has("new"),
+                is_new: has("new"),
+                replaces: has("flag"),
                 can_run: !has("drained"),
                 adopted_at: has("adopted-earlier").then_some(1).or(has("adopted-later").then_some(3)),
-                has_older_file: has("older"),
+                lacks_files: has("skipped"),
+                keeps_database: has("live"),
             };
 
             assert_eq!(decide(&evidence), expected, "{words}");

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use engine_json::{
-    DeploymentFacts, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile, RiskFinding,
-    ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
+    DeploymentFacts, FileAction, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile,
+    RiskFinding, ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
 };
 use image_reference::ProjectArchive;
 
@@ -38,6 +38,8 @@ pub(super) struct VolumeRoot<'p> {
     pub volume: String,
     /// The path of the whole volume on the client.
     pub path: &'p Path,
+    /// Its mounts, with inner paths last.
+    pub users: Vec<&'p Source>,
     /// Its outermost mount.
     pub source: &'p Source,
     pub is_file: bool,
@@ -104,7 +106,10 @@ impl<'p, 'a> Converter<'p, 'a> {
             let Some(volume) = decision.volume(facts, source).filter(|it| seen.insert(it.clone())) else {
                 continue;
             };
+            let users =
+                self.decisions.iter().filter(|(user, it)| it.volume(facts, user).as_ref() == Some(&volume));
             roots.push(VolumeRoot {
+                users: users.map(|(user, _)| user).collect(),
                 path: if let Decision::Volume(root) = decision { root } else { &source.mount.source },
                 source,
                 is_file: *decision == Decision::FileVolume,
@@ -157,7 +162,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 let volume = decision.volume(facts, source)?;
                 let root = if let Decision::Volume(root) = decision { root } else { path };
                 *mount = self.volume_mount(source, root, &volume, subpath(source, decision))?;
-                changes = self.volume_sources[&volume].change_lines(facts, path);
+                changes = volume_source::change_lines(facts, &self.volume_sources[&volume].changes, path);
                 if let Some(origin) = self.adopted_path(&volume) {
                     format!("volume {volume}, with a copy of {origin}")
                 } else if *decision == Decision::FileVolume {
@@ -273,12 +278,12 @@ impl<'p, 'a> Converter<'p, 'a> {
         if old == new {
             return Vec::new();
         }
-        let name = self.facts.names.relative(path);
-        match (self.stored(old), self.files(new)) {
-            (Some(ArchiveStatus::Present(old)), Some(new)) => change_lines(&name, old, new),
+        let changes = match (self.stored(old), self.files(new)) {
+            (Some(ArchiveStatus::Present(old)), Some(new)) => differences(path, old, new),
             // A lost archive must not prevent the deployment that replaces it.
-            _ => vec![format!("changed {name}")],
-        }
+            _ => BTreeMap::from([(path.to_owned(), FileAction::Update)]),
+        };
+        volume_source::change_lines(self.facts, &changes, path)
     }
 
     pub fn warn(&mut self, source: &Source, text: &str) {
@@ -313,24 +318,17 @@ fn hidden_paths<'d>(decisions: &'d [Decided], source: &Source, decision: &Decisi
     hidden
 }
 
-/// Returns a line for each entry that differs between two versions of a source.
-fn change_lines(source: &str, old: &[ProjectFile], new: &[ProjectFile]) -> Vec<String> {
-    let mut versions: BTreeMap<&str, [Option<&ProjectFile>; 2]> = BTreeMap::new();
-    for (index, files) in [old, new].into_iter().enumerate() {
-        for file in files {
-            versions.entry(&file.path).or_default()[index] = Some(file);
+/// Returns the entries that differ between two versions of an upload.
+fn differences(source: &Path, old: &[ProjectFile], new: &[ProjectFile]) -> BTreeMap<PathBuf, FileAction> {
+    let path_of = |file: &ProjectFile| PathBuf::from_iter(source.join(&file.path).components());
+    let mut old: BTreeMap<PathBuf, &ProjectFile> = old.iter().map(|file| (path_of(file), file)).collect();
+    let mut changes = BTreeMap::new();
+    for file in new {
+        let earlier = old.remove(&path_of(file));
+        if earlier != Some(file) {
+            changes.insert(path_of(file), earlier.map_or(FileAction::Add, |_| FileAction::Update));
         }
     }
-    let mut lines = Vec::new();
-    for (path, [old, new]) in versions {
-        let verb = match (old, new) {
-            _ if old == new => continue,
-            (None, _) => "added",
-            (_, None) => "removed",
-            (Some(_), Some(_)) => "changed",
-        };
-        let path = format!("{}/{path}", source.trim_end_matches('/'));
-        lines.push(format!("{verb} {}", format::escape::line(path.trim_end_matches('/'))));
-    }
-    lines
+    changes.extend(old.into_keys().map(|path| (path, FileAction::Remove)));
+    changes
 }

@@ -22,7 +22,9 @@ pub(super) struct VolumeSource {
     label: String,
     /// Set if the client lacks the path.
     pub is_missing: bool,
-    changes: BTreeMap<PathBuf, FileAction>,
+    pub changes: BTreeMap<PathBuf, FileAction>,
+    /// Set if a service mounts all of the volume.
+    has_top_mount: bool,
     /// Set if the changes are unknown, so that every mount may be affected.
     affects_all: bool,
     /// Set if the managers have assigned this archive already, and a copy of the volume still lacks its files.
@@ -31,21 +33,30 @@ pub(super) struct VolumeSource {
     databases: Vec<PathBuf>,
 }
 
-impl VolumeSource {
-    /// Returns a line for each file that arrives in a mounted path.
-    pub(super) fn change_lines(&self, facts: &Facts, mounted: &Path) -> Vec<String> {
-        let line = |(path, action): (&PathBuf, &FileAction)| {
-            let verb = match action {
-                FileAction::Add => "added",
-                FileAction::Update | FileAction::Present => "changed",
-                FileAction::Remove => "removed",
-                FileAction::Conflict | FileAction::Skip => return None,
-            };
-            Some(format!("{verb} {}", format::escape::line(&facts.names.relative(path))))
-        };
-        self.changes.iter().filter(|(path, _)| path.starts_with(mounted)).filter_map(line).collect()
+/// Returns a line for each file in a mounted path that arrives, and one for those that are skipped.
+pub(super) fn change_lines(
+    facts: &Facts,
+    changes: &BTreeMap<PathBuf, FileAction>,
+    mounted: &Path,
+) -> Vec<String> {
+    let (mut lines, mut skipped) = (Vec::new(), Vec::new());
+    for (path, action) in changes.iter().filter(|(path, _)| path.starts_with(mounted)) {
+        let name = facts.names.relative(path);
+        match action {
+            FileAction::Add => lines.push(format!("added {name}")),
+            FileAction::Update | FileAction::Present => lines.push(format!("changed {name}")),
+            FileAction::Remove => lines.push(format!("removed {name}")),
+            FileAction::Skip => skipped.push(path),
+            FileAction::Conflict => {}
+        }
     }
+    if !skipped.is_empty() {
+        lines.push(format!("skipped {}, where the application has its data", listed(facts, &skipped)));
+    }
+    lines.iter().map(|line| format::escape::line(line).into_owned()).collect()
+}
 
+impl VolumeSource {
     /// Returns `true` if a node has something to decide in a mounted path.
     fn has_edits_in(&self, mounted: &Path) -> bool {
         self.changes.iter().any(|(path, action)| *action != FileAction::Skip && path.starts_with(mounted))
@@ -60,17 +71,17 @@ impl Converter<'_, '_> {
     pub(super) fn choose_volume_sources(&mut self, roots: &[VolumeRoot<'_>], changes: &[ServiceChange<'_>]) {
         for root in roots {
             if let Some(chosen) = self.choose_source(root) {
-                self.add_risks(&root.volume, &chosen, changes);
+                self.add_risks(root, &chosen, changes);
                 self.volume_sources.insert(root.volume.clone(), chosen);
             }
         }
     }
 
     fn choose_source(&mut self, root: &VolumeRoot<'_>) -> Option<VolumeSource> {
+        let has_top_mount = root.users.iter().any(|user| user.mount.source == root.path);
         let (source, volume, is_new, root) = (root.source, root.volume.as_str(), root.is_new, root.path);
         let (facts, name) = (self.facts, self.facts.names.relative(root));
-        let assigned = facts.project.sources.get(volume);
-        let kept = assigned.or(facts.mounted_volumes.get(volume));
+        let kept = facts.project.sources.get(volume).or(facts.mounted_volumes.get(volume));
         let content = if is_new { SourceContent::NewVolume } else { SourceContent::ExistingVolume };
         let packed = self.required_source(source, root, content)?;
         if let Some(Omission { paths, reason }) = &packed.omission {
@@ -79,29 +90,36 @@ impl Converter<'_, '_> {
         }
         let mut chosen = VolumeSource {
             is_missing: packed.kind == PathKind::Missing,
+            has_top_mount,
             affects_all: is_new,
             databases: packed.databases.clone(),
             ..VolumeSource::default()
         };
-        let label = match (&packed.archive, self.obstacle(root, volume)) {
-            (Some(local), _) if is_new => Some(local.clone()),
-            (Some(local), None) if kept == Some(local) => {
+        let label = match &packed.archive {
+            Some(local) if is_new => Some(local.clone()),
+            Some(local) if kept == Some(local) => {
                 self.plan_delivery(packed, volume, &mut chosen)?;
                 chosen.is_outdated = chosen.has_edits_in(root);
                 Some(local.clone())
             }
-            (Some(local), None) => {
+            Some(local) => {
                 let last = self.plan_delivery(packed, volume, &mut chosen)?;
                 chosen.affects_all = last.is_none();
                 Some(last.filter(|_| !chosen.has_edits_in(root)).unwrap_or(local.clone()))
             }
-            (Some(local), Some(_)) if kept == Some(local) => Some(local.clone()),
-            (Some(local), Some(obstacle)) => {
-                self.warn(source, &format!("edits in {name} do not arrive {obstacle}"));
-                self.unless_lost(kept).or(Some(local.clone()))
-            }
-            (None, _) => self.unless_lost(kept),
+            None => self.unless_lost(kept),
         };
+        // The managers deliver the archive of the outermost mount.
+        let orphan = record::paths(facts).into_iter().find(|it| it.is_of_orphan && it.source == root);
+        if let Some(orphan) = orphan.filter(|_| !has_top_mount && chosen.has_edits_in(root)) {
+            let service = &orphan.written.service;
+            self.refuse(
+                source,
+                &format!(
+                    "edits in {name} cannot arrive while {service} mounts all of it: deploy with --prune"
+                ),
+            );
+        }
         if let Some(local) = packed.archive.as_ref().filter(|local| label.as_ref() == Some(local)) {
             self.use_archive(local, root);
         }
@@ -113,7 +131,7 @@ impl Converter<'_, '_> {
         let (chosen, mount) = (self.volume_sources.get(volume)?, &source.mount);
         let is_unchanged = (!chosen.affects_all || self.is_database(&mount.source))
             && mount.source != root
-            && self.mounts_of_volume(volume).any(|other| other.source == root)
+            && chosen.has_top_mount
             && self.facts.running(source) == Some(&Running::Volume(volume.to_owned()))
             && !chosen.has_edits_in(&mount.source);
         let running =
@@ -132,13 +150,10 @@ impl Converter<'_, '_> {
     }
 
     /// Reports each conflict and database for one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
-    fn add_risks(&mut self, volume: &str, chosen: &VolumeSource, changes: &[ServiceChange<'_>]) {
-        let (facts, decisions) = (self.facts, self.decisions);
+    fn add_risks(&mut self, root: &VolumeRoot<'_>, chosen: &VolumeSource, changes: &[ServiceChange<'_>]) {
+        let facts = self.facts;
         let is_job = |name: &str| changes.iter().filter(|it| it.spec.name == name).all(|it| is_job(&it.spec));
-        let users =
-            decisions.iter().filter(|(source, it)| it.volume(facts, source).as_deref() == Some(volume));
-        // The decisions have inner paths last.
-        let mut users: Vec<&Source> = users.map(|(source, _)| source).rev().collect();
+        let mut users: Vec<&Source> = root.users.iter().copied().rev().collect();
         users.sort_by_key(|it| (is_job(&it.mount.service), it.mount.is_read_only));
         let mut conflicts: Vec<&PathBuf> = chosen.paths_with(FileAction::Conflict).collect();
         let mut databases: Vec<&PathBuf> = chosen.databases.iter().collect();
@@ -147,7 +162,10 @@ impl Converter<'_, '_> {
                 Vec::from_iter(paths.extract_if(.., |path| path.starts_with(&source.mount.source)))
             });
             if !own_conflicts.is_empty() {
-                self.add_risk(source, file_conflict(facts, &source.mount, &own_conflicts));
+                let missing = own_conflicts.iter().copied().chain(chosen.paths_with(FileAction::Skip));
+                let top = self.planner.request.project.dir.as_path();
+                let copied = path_to_copy(own_conflicts[0], missing, &source.mount.source, top);
+                self.add_risk(source, file_conflict(facts, &source.mount, &own_conflicts, copied));
             }
             if !own_databases.is_empty() {
                 self.add_risk(source, local_database(facts, &own_databases));
@@ -158,14 +176,6 @@ impl Converter<'_, '_> {
     pub(super) fn is_database(&self, path: &Path) -> bool {
         self.database_paths.iter().any(|database| database == path)
             || self.planner.request.project.paths.get(path).is_some_and(|local| local.is_database)
-    }
-
-    /// Returns the words that say why the managers would not deliver another archive.
-    fn obstacle(&self, root: &Path, volume: &str) -> Option<String> {
-        let orphan = record::paths(self.facts).into_iter().find(|it| it.is_of_orphan && it.source == root)?;
-        let is_only_owner = self.mounts_of_volume(volume).all(|mount| mount.source != root);
-        is_only_owner
-            .then(|| format!("while {} mounts all of it: deploy with --prune", orphan.written.service))
     }
 
     /// Notes what an archive would change according to the nodes. Returns the archive that all copies have, if that is known.
@@ -204,27 +214,35 @@ impl Converter<'_, '_> {
         let label = label.filter(|label| *label != EMPTY_PROJECT_SOURCE)?;
         (!matches!(self.stored(label), Some(ArchiveStatus::Lost))).then(|| label.clone())
     }
+}
 
-    fn mounts_of_volume(&self, volume: &str) -> impl Iterator<Item = &ProjectMount> {
-        let users = self
-            .decisions
-            .iter()
-            .filter(move |(source, it)| it.volume(self.facts, source).as_deref() == Some(volume));
-        users.map(|(source, _)| &source.mount)
-    }
+/// Returns the directory that has a conflict and the other `missing` files near it, or else the conflict. That is never all
+/// of the `project`, which has its databases and its repository.
+fn path_to_copy<'a>(
+    conflict: &'a Path,
+    missing: impl Iterator<Item = &'a PathBuf>,
+    mounted: &Path,
+    project: &Path,
+) -> &'a Path {
+    let candidates =
+        Vec::from_iter(conflict.ancestors().take_while(|it| it.starts_with(mounted) && *it != project));
+    let innermost = missing.filter_map(|path| candidates.iter().position(|it| path.starts_with(it)));
+    innermost.max().map_or(conflict, |index| candidates[index])
 }
 
 /// `paths` is not empty.
-fn file_conflict(facts: &Facts, mount: &ProjectMount, paths: &[&PathBuf]) -> RiskFinding {
-    let target = rebase(paths[0], &mount.source, Path::new(&mount.target)).unwrap_or_default();
-    let (local, remote) = (facts.names.relative(paths[0]), format!("{}:{}", mount.service, target.display()));
-    let [overwrite, take] = [[&local, &remote], [&remote, &local]]
-        .map(|[from, to]| problem::command_line(["drover", "cp", from, to]));
+fn file_conflict(facts: &Facts, mount: &ProjectMount, paths: &[&PathBuf], copied: &Path) -> RiskFinding {
+    let target = rebase(copied, &mount.source, Path::new(&mount.target)).unwrap_or_default();
+    let (local, remote) = (facts.names.relative(copied), format!("{}:{}", mount.service, target.display()));
+    let content = if copied == paths[0].as_path() { "" } else { "/." };
+    let [overwrite, take] = [[&local, &remote], [&remote, &local]].map(|[from, to]| {
+        problem::command_line(["drover", "cp", format!("{from}{content}").as_str(), to.as_str()])
+    });
     let names = listed(facts, paths);
     RiskFinding::new(
         Risk::FileConflict,
         format!(
-            "your version of {names} does not arrive, since the application has written another one, or a backup has restored it"
+            "your version of {names} does not arrive, since the application has written another one, or it comes from a backup or an adoption"
         ),
         format!(
             "take that with `{take}` or, if it has no data that you need, overwrite it with `{overwrite}`"
@@ -270,4 +288,25 @@ pub(super) fn database_paths(facts: &Facts, changes: &[ServiceChange<'_>]) -> Ve
         .filter(is_exclusive)
         .map(|mount| mount.source.clone())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remedy_copies_the_directory_in_which_several_files_differ() {
+        for (missing, mounted, expected) in [
+            ("/p/web/dist/index", "/p", "/p/web/dist/index"),
+            ("/p/web/dist/index /p/web/dist/js/new /p/cache/a", "/p", "/p/web/dist"),
+            ("/p/web/dist/index /p/web/a", "/p/web/dist", "/p/web/dist/index"),
+            ("/p/a /p/b", "/p", "/p/a"),
+        ] {
+            let paths = Vec::from_iter(missing.split(' ').map(PathBuf::from));
+
+            let copied = path_to_copy(&paths[0], paths.iter(), Path::new(mounted), Path::new("/p"));
+
+            assert_eq!(copied, Path::new(expected), "{missing}");
+        }
+    }
 }

@@ -50,7 +50,12 @@ async fn plan_version(
     version: &str,
     comparison: &DeliveryPlan,
 ) -> Result<Plan, String> {
-    let status = PathStatus { kind: PathKind::Directory, has_content: true, ..PathStatus::default() };
+    let status = PathStatus {
+        kind: PathKind::Directory,
+        has_content: true,
+        has_data: !comparison.changes.is_empty(),
+        ..PathStatus::default()
+    };
     let node = |name: &&str| NodePaths {
         node: (*name).to_owned(),
         node_id: manager.node.to_string(),
@@ -162,11 +167,12 @@ async fn edit_in_a_former_host_path_updates_the_tasks_from_before() {
 #[tokio::test]
 async fn data_at_the_source_on_another_computer_is_not_left_behind() {
     let manager = TestManager::new().await;
-    let mut request = site("/srv", false, None);
-    request.project.data.insert("/srv/site".into(), engine_json::LocalData::default());
+    let request = || site("/srv", false, None);
 
-    let refusal = plan_with(&manager, request, &["a"], &[]).await.err().unwrap();
+    let checkout = plan_with(&manager, request(), &["a"], &[]).await.unwrap();
+    let refusal = plan_with(&manager, request(), &["a"], &["log"]).await.err().unwrap();
 
+    assert!(description(&checkout).ends_with("with the files of ./site"));
     assert!(
         refusal.contains("abandoned-data") && refusal.contains("`drover stack deploy shop`"),
         "{refusal}"

@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use archive::{Error, Root};
-use engine_json::{ADOPTED_ORIGIN, GitStatus, ProjectFile, ProjectFileKind};
+use engine_json::{GitStatus, ProjectFile, ProjectFileKind};
 use image_reference::{Digest, Digester};
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, readlinkat};
@@ -27,6 +27,10 @@ struct Versions<'a> {
 }
 
 impl Versions<'_> {
+    fn contains(&self, entry: &VolumeEntry) -> bool {
+        self.last.iter().chain(&self.project).any(|file| VolumeEntry::of(file) == *entry)
+    }
+
     /// Returns what a regular file of the volume is. `open` is called only if its content decides something.
     fn identify(
         &self,
@@ -63,10 +67,21 @@ pub(super) struct Listing {
     pub stats: BTreeMap<String, FileStat>,
     /// The files that were private in the last delivery.
     pub private: BTreeSet<String>,
+    adopted_at: Option<i64>,
 }
 
 impl Listing {
     pub(super) fn read(data: &Path, last: &[ProjectFile], project: &[ProjectFile]) -> Result<Self, Error> {
+        Self::read_adopted(data, last, project, None)
+    }
+
+    /// Like [`Self::read`], for a volume that may have adopted its files at a Unix time.
+    pub(super) fn read_adopted(
+        data: &Path,
+        last: &[ProjectFile],
+        project: &[ProjectFile],
+        adopted_at: Option<i64>,
+    ) -> Result<Self, Error> {
         let mut versions: BTreeMap<&str, Versions<'_>> = BTreeMap::new();
         for file in last {
             versions.entry(&file.path).or_default().last.push(file);
@@ -74,63 +89,36 @@ impl Listing {
         for file in project {
             versions.entry(&file.path).or_default().project = Some(file);
         }
-        let (root, mut listing) = (Root::open_volume(data)?, Self::default());
+        let (root, mut listing) = (Root::open_volume(data)?, Self { adopted_at, ..Self::default() });
         listing
             .private
             .extend(last.iter().filter(|file| file.private.is_some()).map(|file| file.path.clone()));
         listing.stats.extend(stat(&root, OsStr::new("."))?.map(|stat| (String::new(), stat)));
+        let new = versions.values().filter(|it| it.last.is_empty()).filter_map(|it| it.project);
+        let ignored = new
+            .filter(|it| it.git_status == Some(GitStatus::Ignored) && it.kind != ProjectFileKind::Directory);
+        let searched: BTreeSet<&Path> = ignored.filter_map(|it| Path::new(&it.path).parent()).collect();
         let mut pending = vec![String::new()];
         while let Some(folder) = pending.pop() {
             let directory = root.open_subdirectory(Path::new(&folder))?;
             if model::DATABASE_FILES.iter().any(|name| directory.stat(Path::new(name)).is_ok()) {
                 listing.entries.insert(folder, VolumeEntry::Database);
             } else {
-                pending.extend(listing.add_folder(&directory, &folder, &versions)?);
+                let is_searched = searched.contains(Path::new(&folder));
+                pending.extend(listing.add_folder(&directory, &folder, &versions, is_searched)?);
             }
         }
         Ok(listing)
     }
 
-    /// Returns the files that count as delivered, since they are unchanged since the adoption of their volume at this Unix time.
-    /// Git tracks them, or they come from the adopted checkout.
-    pub(super) fn mark_adopted(
-        &mut self,
-        data: &Path,
-        last: &[ProjectFile],
-        project: &[ProjectFile],
-        adopted_at: i64,
-    ) -> Result<Vec<ProjectFile>, Error> {
-        let (root, mut adopted) = (Root::open_volume(data)?, Vec::new());
-        let delivered: BTreeSet<&str> = last.iter().map(|file| file.path.as_str()).collect();
-        for file in project.iter().filter(|file| !delivered.contains(file.path.as_str())) {
-            let is_own =
-                file.git_status == Some(GitStatus::Tracked) || file.origin.as_deref() == Some(ADOPTED_ORIGIN);
-            let is_unchanged = self.stats.get(&file.path).is_some_and(|stat| is_older(stat, adopted_at));
-            let differs = self.entries.get(&file.path) != Some(&VolumeEntry::of(file));
-            if is_own
-                && is_unchanged
-                && differs
-                && !belongs_to_sqlite(&file.path, &root.open_file(Path::new(&file.path))?)
-            {
-                let entry = ProjectFile {
-                    kind: ProjectFileKind::File,
-                    digest: String::new(),
-                    origin: None,
-                    ..file.clone()
-                };
-                self.entries.insert(file.path.clone(), VolumeEntry::of(&entry));
-                adopted.push(entry);
-            }
-        }
-        Ok(adopted)
-    }
-
-    /// Returns the subfolders that the project has too. `versions` has all paths of the project.
+    /// Returns the subfolders that the project has too. `versions` has all paths of the project. `is_searched` is set if
+    /// a written file among adopted ones decides something.
     fn add_folder(
         &mut self,
         directory: &Root,
         folder: &str,
         versions: &BTreeMap<&str, Versions<'_>>,
+        is_searched: bool,
     ) -> Result<Vec<String>, Error> {
         let (mut subfolders, mut has_other_file) = (Vec::new(), false);
         let names = directory.names(Path::new(""))?;
@@ -143,7 +131,7 @@ impl Listing {
             }
             let Some(stat) = stat(directory, name)? else { continue };
             let size = stat.st_size.unsigned_abs();
-            let entry = match file_type(&stat) {
+            let mut entry = match file_type(&stat) {
                 SFlag::S_IFDIR => VolumeEntry::Directory,
                 SFlag::S_IFREG if has_journal(name, &names) => VolumeEntry::Other,
                 SFlag::S_IFREG => {
@@ -157,8 +145,14 @@ impl Listing {
                 }
                 _ => VolumeEntry::Other,
             };
+            if self.adopted_at.is_some_and(|time| is_older(&stat, time))
+                && !has_journal(name, &names)
+                && !known.is_some_and(|known| known.contains(&entry))
+            {
+                entry = VolumeEntry::Adopted;
+            }
             if entry != VolumeEntry::Directory {
-                has_other_file |= known.is_none();
+                has_other_file |= known.is_none() && (entry != VolumeEntry::Adopted || !is_searched);
             } else if known.is_some() {
                 subfolders.push(path.clone());
             }
@@ -169,11 +163,12 @@ impl Listing {
     }
 }
 
-/// Returns `true` for a regular file that was last written before a copy at this Unix time. Within that second, only a write
+/// Returns `true` for a file or link that was last written before a copy at this Unix time. Within that second, only a write
 /// gives a file equal times.
 fn is_older(stat: &FileStat, copied_at: i64) -> bool {
     let is_copy = (stat.st_mtime, stat.st_mtime_nsec) != (stat.st_ctime, stat.st_ctime_nsec);
-    file_type(stat) == SFlag::S_IFREG && (stat.st_mtime < copied_at || stat.st_mtime == copied_at && is_copy)
+    [SFlag::S_IFREG, SFlag::S_IFLNK].contains(&file_type(stat))
+        && (stat.st_mtime < copied_at || stat.st_mtime == copied_at && is_copy)
 }
 
 /// Returns `true` for a database of SQLite whose writes may be only in its journal. `names` is sorted.

@@ -230,16 +230,29 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
 }
 
 #[test]
-fn adopted_file_is_replaced_unless_the_application_has_written_it_since() {
+fn only_its_checkout_replaces_an_adopted_file_that_the_application_has_not_written() {
     let host = Host::new();
-    let (checkout, next) = (version(&host, "checkout", "a=1 b=1"), version(&host, "next", "a=2 b=2"));
+    let checkout = version(&host, "checkout", "a=1 b=1 js/old=1 up/old=1");
+    let mut next = version(&host, "next", "a=2 b=2 js/new=2 up/local=2");
     let (volumes, path) = (host.open(), checkout.content.display().to_string());
-    fs::File::open(checkout.content.join("a")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    for name in ["a", "js/old", "up/old"] {
+        fs::File::open(checkout.content.join(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    }
     volumes.adopt("data", VolumeId::from_bits(7), "shop", &path, &|_| Ok(())).unwrap();
-    let data = volumes.get("data").unwrap().mount_point;
-    write(&data.join("b"), "9");
+    let (data, none) = (volumes.get("data").unwrap().mount_point, Version { files: Vec::new(), ..checkout });
+    for name in ["b", "up/photo"] {
+        write(&data.join(name), "9");
+        let later = std::time::SystemTime::now() + Duration::from_secs(5);
+        fs::File::open(data.join(name)).unwrap().set_modified(later).unwrap();
+    }
 
-    let conflicts = deliver(&volumes, &Version { files: Vec::new(), ..checkout }, &next).unwrap();
+    let of_clone = deliver_with(OnConflict::Fail, &volumes, &none, &next);
+    for file in &mut next.files {
+        file.git_status = Some(GitStatus::Ignored);
+        file.origin = Some(engine_json::ADOPTED_ORIGIN.to_owned());
+    }
+    deliver_with(OnConflict::Fail, &volumes, &none, &next).unwrap();
 
-    assert_eq!((conflicts, contents(&data).join(" ").as_str()), (vec!["b".to_owned()], "a=2 b=9"));
+    assert!(matches!(of_clone, Err(Error::FileConflicts { paths, .. }) if paths == ["a", "b"]));
+    assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 up/old=1 up/photo=9");
 }
