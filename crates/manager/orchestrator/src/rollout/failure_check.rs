@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, Meta, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, TaskTemplate,
-    TaskTemplateId, Timestamp, UpdatePolicy, UpdateState, UpdateStatus,
+    FailureAction, Meta, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskSpec, TaskState,
+    TaskTemplate, TaskTemplateId, Timestamp, UpdatePolicy, UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
@@ -224,7 +224,8 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, spec: &ServiceSpec, message
     );
 }
 
-/// Stores the template of a restored spec that keeps host addresses, and so differs from its earlier version in its ports.
+/// Stores the template of a restored spec that differs from its earlier version, as when it keeps host addresses or adopted
+/// volumes. Only the values that no spec has come from the earlier template.
 fn derive_template(service_plan: &mut ServicePlan<'_, '_>, version: SpecVersion) {
     let service = &service_plan.service;
     let Some(earlier) = service_plan.view().template(TaskTemplateId { service: service.id, version }) else {
@@ -234,6 +235,7 @@ fn derive_template(service_plan: &mut ServicePlan<'_, '_>, version: SpecVersion)
         id: service.template_id(),
         meta: Meta::default(),
         service_labels: service.spec.labels.to_map().into(),
+        task: TaskSpec { log_driver: earlier.task.log_driver.clone(), ..service.spec.task.clone() },
         endpoint: service.spec.endpoint.clone(),
         ..TaskTemplate::clone(earlier)
     };
