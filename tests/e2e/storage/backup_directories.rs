@@ -93,7 +93,13 @@ fn directories_of_a_checkout_are_saved_and_restored() {
     lab.sh("w1", &format!("rm -r {project}/data")).success();
 
     let restore = format!("first run `drover volume restore {project}/data --at");
-    sh("drover stack plan --resolve-image never shop").fails_with(&["abandoned-data", &restore]);
-    let planned = sh("mkdir data && drover stack plan --resolve-image never shop 2>&1");
-    planned.prints(&["./data starts without its data", &restore]);
+    // The directory is gone, then empty, and then a project volume would replace it.
+    for change in ["true", "mkdir data", "sed -i '/source: ..data/s/false/true/' compose.yaml"] {
+        sh(&format!("{change} && drover stack plan --resolve-image never shop"))
+            .fails_with(&["abandoned-data", &restore]);
+    }
+
+    lab.sh("w1", &format!("mkdir {project}/data && touch {project}/data/file")).success();
+    let bind = format!("first run `drover volume bind {project}/data NODE`");
+    sh("drover stack plan --resolve-image never shop").fails_with(&["has files on w1", &bind]);
 }

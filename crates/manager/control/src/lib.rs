@@ -131,8 +131,8 @@ pub use release_planner::{RunningJobs, blocking_job, release_remedy, release_wai
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
     OpenRisk, RiskFacts, TriedWrite, UnpushedBuild, assess, created_services, deployment_report,
-    exposure_warnings, former_server, is_second_writer, notes, planned_risks, removal_risks, risk_warnings,
-    risks,
+    exposure_warnings, former_server, is_second_writer, notes, planned_risks, removal_risks, restore_command,
+    risk_warnings, risks,
 };
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};

@@ -30,7 +30,7 @@ pub use assessment::{TriedWrite, assess, created_services};
 pub use deployment::deployment_report;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{route_warnings, unprotected_share};
-pub use note::notes;
+pub use note::{notes, restore_command};
 use renamed_database::renamed_database;
 pub use report::planned_risks;
 pub use writers::{former_server, is_second_writer};

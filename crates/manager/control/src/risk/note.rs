@@ -87,7 +87,7 @@ fn unrestored_volumes(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
 }
 
 /// Returns the command that restores a volume or host directory, if it has a backup with files.
-pub(super) fn restore_command(view: &View, name: &str) -> Option<String> {
+pub fn restore_command(view: &View, name: &str) -> Option<String> {
     let is_own =
         |subject: &BackupSubject| matches!(subject, BackupSubject::Volume { name: own, .. } if own == name);
     let backups = view.backup_records().filter(|it| is_own(&it.subject)).filter_map(|it| it.newest.as_ref());

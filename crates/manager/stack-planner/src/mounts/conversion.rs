@@ -72,6 +72,7 @@ impl<'p, 'a> Converter<'p, 'a> {
     /// Replaces the bind mounts of the project in the specs, and adds the labels that describe them.
     pub fn convert_services(mut self, changes: &mut [ServiceChange<'_>]) -> ProjectFiles {
         let (facts, decisions, mut roots) = (self.facts, self.decisions, self.volume_roots());
+        self.check_empty_host_paths();
         roots.retain(|root| self.check_data(root));
         self.choose_volume_sources(&roots, changes);
         let directories = host_directories::directories(facts, decisions);

@@ -10,6 +10,7 @@ use super::conversion::Converter;
 use super::decision::{Decided, is_running, writes};
 use super::facts::{Facts, Source, has, is_job, lacks, overlaps, status};
 use super::nodes::node_names;
+use super::record;
 
 /// The written host paths on the local disks of nodes, each with a mount that writes to it.
 pub(super) type Directories<'d> = BTreeMap<&'d Path, &'d Source>;
@@ -94,6 +95,47 @@ impl Converter<'_, '_> {
             bindings.extend(node.map(|node| (path.display().to_string(), node.node_id.clone())));
         }
         bindings
+    }
+
+    /// Refuses a writer that is new on a host path, or on the new volume for one, if the data of that path is elsewhere.
+    pub(super) fn check_empty_host_paths(&mut self) {
+        let (facts, decisions, recorded) = (self.facts, self.decisions, record::paths(self.facts));
+        for (source, decision) in decisions.iter().filter(|it| !is_running(facts, it)) {
+            let has_new_volume = decision.volume(facts, source).is_some_and(|name| !facts.has_volume(&name));
+            let former = record::host_path(facts, &recorded, source);
+            let replaced = has_new_volume.then(|| former.as_deref().unwrap_or(&source.mount.source));
+            if let Some(path) = decision.host_path().or(replaced)
+                && !source.mount.is_read_only
+                && let Some(finding) = self.data_elsewhere(source, path)
+            {
+                self.add_risk(source, finding);
+            }
+        }
+    }
+
+    /// Reports a host path that is gone or empty, although a node to which it is not bound, or a backup, has files of it.
+    fn data_elsewhere(&self, source: &Source, path: &Path) -> Option<RiskFinding> {
+        let (facts, name) = (self.facts, path.display().to_string());
+        let bound = bound_nodes(facts, path);
+        let used = facts.nodes.iter().filter(|node| bound.is_empty() || bound.contains(&node.node_id));
+        let statuses = Vec::from_iter(used.map(|node| status(node, path)));
+        if statuses.is_empty() || statuses.iter().any(|it| it.has_content || it.kind == PathKind::Unknown) {
+            return None;
+        }
+        let holders = facts.eligible(source).into_iter().filter(|node| status(node, path).has_content);
+        let (evidence, command) = match node_names(holders).filter(|_| source.is_single) {
+            Some(nodes) => (
+                format!("is bound to a node on which it is empty, and has files on {nodes}"),
+                problem::command_line(["drover", "volume", "bind", &name, "NODE"]),
+            ),
+            None => (
+                "is gone or empty, and has a backup".to_owned(),
+                control::restore_command(self.planner.view, &name)?,
+            ),
+        };
+        let text =
+            format!("it would start without the data of {}, which {evidence}", format::escape::line(&name));
+        Some(RiskFinding::new(Risk::AbandonedData, text, format!("to get that data, first run `{command}`")))
     }
 }
 
