@@ -22,6 +22,7 @@ mod unset_variables;
 mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use engine_json::{Labels, SecretKind, ServiceSpec, TaskSpec};
 use image_reference::Reference;
@@ -31,7 +32,9 @@ use crate::build::BuildMode;
 use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::project::Project;
-use crate::stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Service, Stack};
+use crate::stack::{
+    FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, Service, Stack,
+};
 use crate::yaml::{Map, Node};
 
 pub(crate) use container::limits_of;
@@ -94,6 +97,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     }
     let definitions = definitions(&namespace, &networks);
     let with_build = service_nodes.values().map(|it| &it.node).filter(|node| node.get("build").is_some());
+    let value_files = value_files(project, &namespace, &secrets);
     Ok(Stack {
         name: name.to_owned(),
         networks,
@@ -113,8 +117,30 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),
         variables: unset_variables::facts(project, service_nodes, &namespace),
+        value_files,
         missing_secrets,
     })
+}
+
+/// See [`Stack::value_files`].
+fn value_files(
+    project: &Project,
+    namespace: &Namespace<'_>,
+    used: &[Secret],
+) -> BTreeMap<PathBuf, Vec<(ObjectKind, String)>> {
+    let mut files: BTreeMap<PathBuf, Vec<_>> = BTreeMap::new();
+    for (path, key) in &project.env_files.of_services {
+        files.entry(path.clone()).or_default().push((ObjectKind::Service, namespace.scoped(key)));
+    }
+    for (key, entry) in project.node.get("secrets").and_then(Node::fields).into_iter().flatten() {
+        let name = namespace.name_of("secrets", key);
+        if let Some(path) = entry.node.get("file").and_then(Node::as_text)
+            && used.iter().any(|secret| secret.name == name && secret.content.is_some())
+        {
+            files.entry(path.into()).or_default().push((ObjectKind::Secret, name));
+        }
+    }
+    files
 }
 
 /// Converts and validates all services.

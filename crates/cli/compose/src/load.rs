@@ -157,7 +157,9 @@ impl<'a> Loader<'a> {
         let mut variables = Assignments::new();
         if request.env_files.is_empty() {
             let is_disabled = self.host.variable("COMPOSE_DISABLE_ENV_FILE");
-            if is_disabled.is_some_and(|text| flags::text::parse_bool(&text) == Ok(true)) {
+            if request.lacks_env_files
+                || is_disabled.is_some_and(|text| flags::text::parse_bool(&text) == Ok(true))
+            {
                 return Ok(variables);
             }
             if request.has_default_files && request.dir != dir {
@@ -339,6 +341,15 @@ impl<'a> Loader<'a> {
         if !is_required && is_missing(self.host, path) {
             return Ok(());
         }
+        if let Some(at) = referenced_at
+            && path == self.project_env_file
+            && is_missing(self.host, path)
+        {
+            return Err(at.problem(format!(
+                "{} is missing: provide it, or store its variables with `drover stack env import`",
+                path.display()
+            )));
+        }
         let (name, text) = self.text(path, referenced_at)?;
         // A pipeline may create an empty file, only because `env_file` requires one.
         if text.lines().map(str::trim).any(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -379,9 +390,9 @@ impl<'a> Loader<'a> {
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
-                if name == self.project_env_file
-                    && !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE)
-                {
+                if name != self.project_env_file {
+                    self.env_files.of_services.insert((name.to_owned(), key.clone()));
+                } else if !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE) {
                     self.env_files.services_without_project_file.insert(key.clone());
                 }
             }

@@ -20,6 +20,8 @@ pub struct LoadRequest {
     pub dir: PathBuf,
     /// Env files, which replace the `.env` beside the first file.
     pub env_files: Vec<PathBuf>,
+    /// Set if the env files that replace that `.env` are missing.
+    pub lacks_env_files: bool,
     /// The stored variables of the stack. If there are any, that `.env` is not read, and `env_files` override them.
     pub stack_variables: Option<model::StackVariables>,
     /// The active profiles.

@@ -13,6 +13,8 @@ pub struct StackProject {
     /// The services that come from files unrelated to `files`, each with its files if they are known.
     pub other_services: BTreeMap<String, Vec<String>>,
     pub has_services: bool,
+    /// The files of `--env-file` of the last deployment, by their paths in the project.
+    pub env_files: Vec<String>,
 }
 
 /// What only the client knows about the deployment of a whole stack.

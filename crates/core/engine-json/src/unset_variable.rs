@@ -10,7 +10,26 @@ use serde::{Deserialize, Serialize};
 pub struct VariableFacts {
     /// As in [`model::StackInput`].
     pub env_files: BTreeSet<String>,
+    /// The files of `--env-file` in their order, by their paths in the project.
+    pub named_env_files: Vec<String>,
     pub unset: Vec<UnsetVariable>,
+    pub untracked_files: Vec<UntrackedFile>,
+    /// Identifies the copy of the project.
+    pub directory: String,
+}
+
+/// The file of a secret, or an `env_file` other than `.env`, that Git does not track.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct UntrackedFile {
+    /// Relative to the first compose file.
+    pub path: String,
+    /// The digest of its content.
+    pub digest: String,
+    /// The names of the secrets that have its content.
+    pub secrets: BTreeSet<String>,
+    /// The names of the services that have its variables.
+    pub services: BTreeSet<String>,
 }
 
 /// A setting of a service that depends on a variable without a value.

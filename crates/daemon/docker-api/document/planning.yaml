@@ -301,6 +301,7 @@ components:
         Files: {type: array, items: {type: string}, description: 'The compose files of the last deployment that has named any, by their paths in the project.'}
         OtherServices: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'The services that come from files unrelated to `Files`, each with its files if they are known.'}
         HasServices: {type: boolean}
+        EnvFiles: {type: array, items: {type: string}, description: 'The files of `--env-file` of the last deployment, by their paths in the project.'}
 
     DeploymentFacts:
       type: object

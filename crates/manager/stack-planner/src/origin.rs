@@ -17,6 +17,14 @@ impl Planner<'_> {
         let deleted = self.deleted_services();
         let is_removed = |name: &String| self.request.prune.unwrap_or_else(|| deleted.contains(name));
         let (removed, kept): (Vec<String>, Vec<String>) = names.into_iter().partition(is_removed);
+        let inactive = Vec::from_iter(self.request.origin.iter().flat_map(|it| &it.inactive_services));
+        let (skipped, kept): (Vec<String>, Vec<String>) =
+            kept.into_iter().partition(|it| inactive.contains(&it));
+        if !skipped.is_empty() {
+            let line =
+                format!("These services are not updated without their --profile: {}", skipped.join(", "));
+            self.output.warnings.push(line);
+        }
         if !kept.is_empty() {
             let kept = kept.join(", ");
             let line =
@@ -71,6 +79,15 @@ impl Planner<'_> {
         Some(StackOrigin { project: origin.project.clone(), files: origin.files.clone(), services })
     }
 
+    /// Returns the files of `--env-file` to record. A checkout that lacks them does not end their use.
+    fn named_env_files(&self) -> Vec<String> {
+        let named = &self.request.variables.named_env_files;
+        if !named.is_empty() || self.has_stored_variables() || self.current.services.is_empty() {
+            return named.clone();
+        }
+        crate::stack_project(self.view, self.stack).env_files
+    }
+
     /// Returns what the release adds to the record of the stack.
     pub(crate) fn deployment_record(&self, notes: Vec<u64>, host_files: &BTreeSet<u64>) -> DeploymentRecord {
         let images = &self.request.images;
@@ -88,6 +105,8 @@ impl Planner<'_> {
             unset_variables: self.unset_variable_digests(),
             notes,
             host_files: host_files.iter().copied().take(StackInput::DIGESTS_MAX).collect(),
+            named_env_files: self.named_env_files(),
+            untracked_files: self.supplied_files(),
         };
         DeploymentRecord {
             origins: Vec::from_iter(self.origin()),

@@ -78,12 +78,7 @@ impl<'a> Planner<'a> {
 
     /// Gives a secret whose file is missing the value that runs, which after a rollback is not the newest one.
     fn keep_stored_value(&mut self, name: &str, spec: SecretSpec) -> Option<Secret> {
-        let mut running = BTreeSet::new();
-        for ServiceSpec { task_template, labels, .. } in self.current.services.iter().map(|it| &it.spec) {
-            let references = task_template.container_spec.iter().flat_map(|container| &container.secrets);
-            running.extend(references.map(|reference| reference.secret_name.as_str()));
-            running.extend(route::certificate_secret_names(labels));
-        }
+        let running = BTreeSet::from_iter(self.current.services.iter().flat_map(|it| secret_names(&it.spec)));
         let versions = self.versions(SecretKind::Secret, name).into_iter();
         let Some(stored) =
             versions.max_by_key(|it| (running.contains(it.spec.name.as_str()), it.meta.created_at))
@@ -94,6 +89,12 @@ impl<'a> Planner<'a> {
         let text = format!("secret {name} keeps its stored value, since its file is missing");
         self.warn(ObjectKind::Secret, name, &text);
         self.choose_version(SecretKind::Secret, SecretSpec { data: stored.spec.data.clone(), ..spec })
+    }
+
+    /// Returns the version of a secret that a service has.
+    pub(crate) fn version_in(&self, spec: &ServiceSpec, name: &str) -> Option<&'a Secret> {
+        let used = secret_names(spec);
+        self.versions(SecretKind::Secret, name).into_iter().find(|it| used.contains(it.spec.name.as_str()))
     }
 
     fn versions(&self, kind: SecretKind, name: &str) -> Vec<&'a Secret> {
@@ -130,6 +131,12 @@ impl<'a> Planner<'a> {
         let bits = digest.as_bytes().first_chunk().map(|bytes| u128::from_be_bytes(*bytes))?;
         Some(Secret { id: SecretId::from_bits(bits), meta: Meta::default(), kind, spec })
     }
+}
+
+fn secret_names(spec: &ServiceSpec) -> BTreeSet<&str> {
+    let references = spec.task_template.container_spec.iter().flat_map(|container| &container.secrets);
+    let names = references.map(|reference| reference.secret_name.as_str());
+    names.chain(route::certificate_secret_names(&spec.labels)).collect()
 }
 
 /// Returns the name of the first version of a secret or config, which is its name in the files.

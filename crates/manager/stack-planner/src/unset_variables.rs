@@ -23,9 +23,12 @@ impl Planner<'_> {
     pub(crate) fn unset_variable_risks(&self, change: &ServiceChange<'_>) -> Vec<RiskFinding> {
         let record = self.view.stack_record(self.stack);
         let earlier = record.and_then(|record| record.deployments.input_of(&change.spec.name));
-        let has_variables =
-            !self.request.variables.env_files.is_empty() || record.is_some_and(|it| it.variables.is_some());
-        let missing_file = earlier.and_then(|input| input.env_files.first()).filter(|_| !has_variables);
+        let mut earlier_files = earlier.iter().flat_map(|input| &input.env_files);
+        let missing_file = earlier_files
+            .find(|file| !self.has_stored_variables() && !self.request.variables.env_files.contains(*file));
+        // The first `set` is refused if it may hide a `.env`.
+        let can_set = self.has_stored_variables()
+            || record.and_then(|it| it.deployments.has_read_env_file()) == Some(false);
 
         let (mut names, mut truncated) = (BTreeSet::new(), BTreeSet::new());
         for unset in self.request.variables.unset.iter().filter(|it| it.service == change.spec.name) {
@@ -44,12 +47,13 @@ impl Planner<'_> {
         let mut findings = Vec::new();
         if !names.is_empty() {
             let mut text = format!("running values would change without {}", list(names));
+            let (stack, verb) = (self.stack, if can_set { "set" } else { "import" });
             let mut remedy =
-                format!("set that here, or in the cluster with `drover stack env set {}`", self.stack);
+                format!("set that here, or in the cluster with `drover stack env {verb} {stack}`");
             if let Some(file) = missing_file {
                 text = format!("{text}, since the last deployment has read {file}, and this one has not");
                 remedy =
-                    format!("provide that file, or store it with `drover stack env import {}`", self.stack);
+                    format!("provide that file, or store it with `drover stack env import {stack} {file}`");
             }
             findings.push(RiskFinding::new(Risk::UnsetVariable, text, remedy));
         }
@@ -63,6 +67,10 @@ impl Planner<'_> {
             findings.push(RiskFinding::new(Risk::UnsetVariable, text, remedy));
         }
         findings
+    }
+
+    pub(crate) fn has_stored_variables(&self) -> bool {
+        self.view.stack_record(self.stack).is_some_and(|record| record.variables.is_some())
     }
 
     pub(crate) fn unset_variable_digests(&self) -> Vec<u64> {
@@ -122,7 +130,7 @@ fn is_within(field: &str, parent: &str) -> bool {
     field.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-fn environment(spec: &ServiceSpec) -> BTreeMap<&str, &str> {
+pub(crate) fn environment(spec: &ServiceSpec) -> BTreeMap<&str, &str> {
     let variables = spec.task_template.container_spec.iter().flat_map(|container| &container.env);
     variables.filter_map(|variable| variable.split_once('=')).collect()
 }

@@ -65,7 +65,7 @@ pub(super) fn facts(project: &Project, services: &Map, namespace: &Namespace<'_>
             }));
         }
     }
-    VariableFacts { env_files: project.env_files.names.clone(), unset }
+    VariableFacts { env_files: project.env_files.names.clone(), unset, ..VariableFacts::default() }
 }
 
 /// Returns the references on which each field of a service depends.

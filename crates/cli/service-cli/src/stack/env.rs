@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Subcommand;
 use client::{Context, Error, Route, percent_encode};
-use compose::Stack;
-use engine_json::{GitStatus, StackEnv, StackEnvUpdate};
+use compose::{ObjectKind, Stack};
+use engine_json::{GitStatus, StackEnv, StackEnvUpdate, UntrackedFile};
 use format::{Listing, escape};
+use image_reference::Digest;
 use model::StackVariables;
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
@@ -17,6 +18,7 @@ use tokio::io::AsyncReadExt as _;
 use super::files::STDIN;
 use super::git::FileStatuses;
 use super::planning::check_manager;
+use super::sources::identity;
 
 /// Commands for the variables that replace the `.env` of a stack.
 #[derive(Debug, Subcommand)]
@@ -136,6 +138,27 @@ pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
         build.omitted_file = Some(file.clone());
     }
     stack.replaced_env_file = Some(file);
+    Ok(())
+}
+
+/// Adds the secret files and env files that other checkouts may have with another content.
+pub(super) async fn describe_untracked_files(stack: &mut Stack) -> Result<()> {
+    let dir = &stack.project_mounts.dir;
+    stack.variables.directory = identity(dir).unwrap_or_default();
+    for (path, readers) in stack.value_files.iter().filter(|(path, _)| path.is_file()) {
+        if FileStatuses::read(path).await?.of("") == GitStatus::Tracked {
+            continue;
+        }
+        let content = std::fs::read(path).with_context(|| format!("read {}", path.display()))?;
+        let names =
+            |kind: ObjectKind| readers.iter().filter(|it| it.0 == kind).map(|it| it.1.clone()).collect();
+        stack.variables.untracked_files.push(UntrackedFile {
+            path: path.strip_prefix(dir).unwrap_or(path).display().to_string(),
+            digest: Digest::of(&content).short(),
+            secrets: names(ObjectKind::Secret),
+            services: names(ObjectKind::Service),
+        });
+    }
     Ok(())
 }
 

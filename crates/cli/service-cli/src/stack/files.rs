@@ -27,7 +27,7 @@ pub(super) struct ComposeFileOptions {
     /// Path to a compose file, or `-` for standard input; later files override earlier ones. By default, those of the stack's last deployment, or else those that Compose finds
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     files: Vec<PathBuf>,
-    /// A file of variables, instead of `.env` beside the first compose file; it overrides those of `stack env`
+    /// A file of variables, instead of `.env` beside the first compose file; it overrides those of `stack env`. Without stored variables, the default is that of the last deployment
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
     /// Enable a profile
@@ -86,15 +86,25 @@ impl ComposeFileOptions {
     /// Adds what the cluster has for a stack to a request: its variables, and the files of its last deployment.
     pub(super) async fn for_stack(
         &self,
-        context: &Context,
+        context: &mut Context,
         name: &str,
         mut request: LoadRequest,
         host: &LocalHost,
     ) -> Result<LoadRequest> {
-        if self.files.is_empty() && host.variable("COMPOSE_FILE").is_none_or(|list| list.is_empty()) {
-            request.files = origin::default_files(context, name, &request).await?;
-        }
         let stack_variables = env::fetch(context, name).await?;
+        let record = origin::fetch(context, name).await?;
+        if self.files.is_empty() && host.variable("COMPOSE_FILE").is_none_or(|list| list.is_empty()) {
+            request.files = origin::default_files(name, &record, &request).await?;
+        }
+        if request.env_files.is_empty() && stack_variables.is_none() {
+            origin::use_recorded_env_files(&record, &mut request).await?;
+            if request.lacks_env_files || !request.env_files.is_empty() {
+                let verb = if request.lacks_env_files { "This project lacks" } else { "Reading" };
+                let line =
+                    format!("{verb} {}, the --env-file of the last deployment", record.env_files.join(", "));
+                context.console.write_error_line(&format::escape::line(&line));
+            }
+        }
         Ok(LoadRequest { name: Some(name.to_owned()), stack_variables, ..request })
     }
 
@@ -130,6 +140,8 @@ impl ComposeFileOptions {
         let project = self.project(context, &request, &host)?;
         let mut stack = convert(context, &project, &name, &host)?;
         env::omit_local_file(&mut stack).await?;
+        env::describe_untracked_files(&mut stack).await?;
+        stack.variables.named_env_files = origin::named_env_files(&request).await?;
         let origin = origin::describe(&request, &stack).await?;
         Ok((stack, origin))
     }

@@ -210,7 +210,7 @@ impl FileStatuses {
 }
 
 /// Resolves the links to directories in a path, as far as it exists.
-fn resolve(path: &Path) -> PathBuf {
+pub(super) fn resolve(path: &Path) -> PathBuf {
     match (path.canonicalize(), path.parent().zip(path.file_name())) {
         (Ok(resolved), _) if resolved.is_dir() => resolved,
         (_, Some((parent, name))) => resolve(parent).join(name),

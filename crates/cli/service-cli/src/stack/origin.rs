@@ -22,9 +22,7 @@ pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Result<Opt
     let Some(dir) = files.first().and_then(|file| file.parent()) else { return Ok(None) };
     let (work_tree, remote) = tokio::join!(git::work_tree(dir), git::remote(dir));
     let (work_tree, remote) = (work_tree?, remote?);
-    // Without a repository, the same command in another copy of the project has to find the files by these paths.
-    let is_below = request.files[0].is_relative() && dir.starts_with(&request.dir);
-    let root = work_tree.as_deref().unwrap_or(if is_below { request.dir.as_path() } else { dir });
+    let root = work_tree.as_deref().unwrap_or(root_without_git(request, dir));
     Ok(Some(ProjectOrigin {
         project: remote.map_or_else(|| root.display().to_string(), |url| repository(&url)),
         files: files
@@ -33,6 +31,39 @@ pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Result<Opt
             .collect(),
         inactive_services: stack.inactive_services.clone(),
     }))
+}
+
+/// Without a repository, the same command in another copy of the project has to find the files by their paths in this.
+fn root_without_git<'r>(request: &'r LoadRequest, dir: &'r Path) -> &'r Path {
+    let is_relative = request.files.first().is_some_and(|file| file.is_relative());
+    if is_relative && dir.starts_with(&request.dir) { &request.dir } else { dir }
+}
+
+/// Returns the directory that the recorded paths of env files are relative to.
+async fn root(request: &LoadRequest) -> Result<PathBuf> {
+    let dir = request.files.first().and_then(|file| request.dir.join(file).parent()?.canonicalize().ok());
+    let dir = dir.as_deref().unwrap_or(&request.dir);
+    Ok(git::work_tree(dir).await?.unwrap_or_else(|| root_without_git(request, dir).to_owned()))
+}
+
+/// Returns the paths of the env files of a request in its project.
+pub(super) async fn named_env_files(request: &LoadRequest) -> Result<Vec<String>> {
+    if request.env_files.is_empty() {
+        return Ok(Vec::new());
+    }
+    let root = root(request).await?;
+    let paths = request.env_files.iter().map(|file| git::resolve(&request.dir.join(file)));
+    Ok(paths.map(|path| path.strip_prefix(&root).unwrap_or(&path).display().to_string()).collect())
+}
+
+/// Gives a request the env files of the last deployment. If one is missing, it reads none, so that the plan refuses a
+/// changed value.
+pub(super) async fn use_recorded_env_files(record: &StackProject, request: &mut LoadRequest) -> Result<()> {
+    if !record.env_files.is_empty() {
+        request.env_files = find(&record.env_files, &root(request).await?, &request.dir).unwrap_or_default();
+        request.lacks_env_files = request.env_files.is_empty() && record.has_services;
+    }
+    Ok(())
 }
 
 /// Returns the answer for [`engine_json::StackRequest::omitted_files`].
@@ -64,21 +95,24 @@ fn repository(url: &str) -> String {
     format!("{}/{}", host.to_ascii_lowercase(), path.trim_matches('/').trim_end_matches(".git"))
 }
 
+pub(super) async fn fetch(context: &Context, stack: &str) -> Result<StackProject> {
+    let route = Route::new(format!("/drover/stacks/{}/project", percent_encode(stack)));
+    match context.engine.get(route).await {
+        // The plan explains that this daemon deploys no stacks.
+        Err(error) if error.is_not_found() => Ok(StackProject::default()),
+        result => Ok(result?),
+    }
+}
+
 /// Returns the files for a command that names none. The request has those that Compose would read.
 pub(super) async fn default_files(
-    context: &Context,
     stack: &str,
+    record: &StackProject,
     request: &LoadRequest,
 ) -> Result<Vec<PathBuf>> {
-    let route = Route::new(format!("/drover/stacks/{}/project", percent_encode(stack)));
-    let record: StackProject = match context.engine.get(route).await {
-        // The plan explains that this daemon deploys no stacks.
-        Err(error) if error.is_not_found() => StackProject::default(),
-        result => result?,
-    };
     let nearest = request.files.first().and_then(|file| Some(request.dir.join(file).parent()?.to_owned()));
     let root = git::work_tree(&request.dir).await?.or(nearest).unwrap_or_else(|| request.dir.clone());
-    choose(stack, &record, request, &root)
+    choose(stack, record, request, &root)
 }
 
 fn choose(stack: &str, record: &StackProject, request: &LoadRequest, root: &Path) -> Result<Vec<PathBuf>> {

@@ -170,7 +170,9 @@ pub fn stack_project(view: &View, stack: &str) -> StackProject {
             other_services.insert(name.clone(), own);
         }
     }
-    StackProject { files, other_services, has_services: view.services_of_stack(stack).next().is_some() }
+    let env_files = record.deployments.inputs.last().map(|it| it.named_env_files.clone()).unwrap_or_default();
+    let has_services = view.services_of_stack(stack).next().is_some();
+    StackProject { files, other_services, has_services, env_files }
 }
 
 /// Returns the facts without those of the nodes.
