@@ -141,7 +141,7 @@ volumes: {static: }
 ";
 
 #[test]
-fn files_of_a_built_image_follow_it_or_fail_the_release() {
+fn files_of_a_built_image_follow_it_unless_the_application_has_rewritten_them() {
     let dir = tempfile::tempdir().unwrap();
     let project = dir.path().join("shop");
     fs::create_dir(&project).unwrap();
@@ -158,11 +158,8 @@ fn files_of_a_built_image_follow_it_or_fail_the_release() {
     drover.run("stack rollback shop").success();
     shop.wait_for_files("conf/a:1 conf/b:1");
 
-    // Only the node sees this conflict. The file in `/tmp` shows that the replica is never replaced.
-    shop.sh("drover exec shop_web sh -c 'echo own | tee /app/conf/a /tmp/mark'").success();
-    shop.deploy_after("echo 3 | tee conf/a conf/b").fails_with(&["no files were delivered", "file-conflict"]);
-    assert_eq!(drover.run("exec shop_web cat /tmp/mark /app/conf/b").success(), "own\n1");
-    shop.sh("drover stack deploy --resolve-image never --accept-risk file-conflict shop").success();
+    shop.sh("drover exec shop_web sh -c 'echo own >/app/conf/a'").success();
+    shop.deploy_after("echo 3 | tee conf/a conf/b").success();
     shop.wait_for_files("conf/a:own conf/b:3");
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use container_config::mounts::{Mount, MountSource};
 use image::Reference;
 use model::VolumeAccess;
-use volume::{ImageDelivery, OnConflict};
+use volume::ImageDelivery;
 
 use crate::engine::run_blocking;
 use crate::project_volumes::project_source;
@@ -17,9 +17,7 @@ impl Engine {
     /// Delivers the files of the image of a new task. Its volumes must be acquired and populated.
     pub(crate) async fn deliver_image_files(&self, record: &Record) -> Result<(), Error> {
         for name in populated_volumes(record) {
-            let is_accepted = self.inner.deliveries.assigned.borrow().accepted_conflicts.get(&name).copied();
-            let on_conflict = if is_accepted == Some(false) { OnConflict::Fail } else { OnConflict::Keep };
-            self.deliver_newest_image(name, vec![record.clone()], on_conflict).await?;
+            self.deliver_newest_image(name, vec![record.clone()]).await?;
         }
         Ok(())
     }
@@ -33,20 +31,13 @@ impl Engine {
                 records.retain(|it| it.id != ended && engine.volumes().is_used_by(&volume, &it.id));
                 records
             });
-            if let Err(error) =
-                self.deliver_newest_image(name.clone(), remaining.await, OnConflict::Keep).await
-            {
+            if let Err(error) = self.deliver_newest_image(name.clone(), remaining.await).await {
                 tracing::warn!(volume = name, %error, "cannot deliver the files of an image");
             }
         }
     }
 
-    async fn deliver_newest_image(
-        &self,
-        name: String,
-        users: Vec<Record>,
-        on_conflict: OnConflict,
-    ) -> Result<(), Error> {
+    async fn deliver_newest_image(&self, name: String, users: Vec<Record>) -> Result<(), Error> {
         let (engine, volume) = (self.clone(), name.clone());
         let due = run_blocking(move || engine.due_image(&volume, users)).await;
         let Some(DueImage { source, id, target }) = due else { return Ok(()) };
@@ -64,7 +55,6 @@ impl Engine {
                 layers: &layers,
                 former_images: &former_images,
                 target: &target,
-                on_conflict,
             };
             Ok(engine.volumes().deliver_image(&name, delivery)?)
         })

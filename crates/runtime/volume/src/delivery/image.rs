@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use engine_json::{FileAction, GitStatus, ProjectFile, ProjectFileKind};
+use engine_json::{GitStatus, ProjectFile, ProjectFileKind};
 use project_archive::VolumeEntry;
 
 use super::listing::{Listing, digest};
@@ -24,16 +24,15 @@ pub struct ImageDelivery<'a> {
     /// The layers of the images that have used the volume before. They stand in for a missing manifest.
     pub former_images: &'a [Vec<PathBuf>],
     pub target: &'a str,
-    pub on_conflict: OnConflict,
 }
 
 impl Volumes {
-    /// Gives a volume the files of an image, with their owners and modes.
+    /// Gives a volume the files of an image, with their owners and modes. One that the application has rewritten stays.
     pub fn deliver_image(&self, name: &str, delivery: ImageDelivery<'_>) -> Result<(), Error> {
-        let ImageDelivery { source, layers, former_images, target, on_conflict } = delivery;
+        let ImageDelivery { source, layers, former_images, target } = delivery;
         let to_error = Error::file("read the image's files in", Path::new(target));
         let places = entries_below(layers, target).map_err(&to_error)?;
-        let mut files = describe_all(&places).map_err(&to_error)?;
+        let files = describe_all(&places).map_err(&to_error)?;
         let last = match self.delivery_manifest(name) {
             Some(manifest) => manifest,
             None if files.is_empty() => return Ok(()),
@@ -48,19 +47,14 @@ impl Volumes {
                     .map_err(Error::content("read", name))?
             }
         };
-        for old in last.iter().filter(|old| old.git_status == Some(GitStatus::Ignored)) {
-            if let Ok(index) = files.binary_search_by(|file| file.path.cmp(&old.path)) {
-                files[index].git_status = old.git_status;
-            }
-        }
         let locate = |path: &str| places[Path::new(path)].clone();
-        let delivery = Delivery { source, locate: &locate, files: &files, last: &last, on_conflict };
+        let delivery =
+            Delivery { source, locate: &locate, files: &files, last: &last, on_conflict: OnConflict::Keep };
         self.deliver_from(SourceKind::Image, name, delivery).map(drop)
     }
 }
 
-/// Returns the files of former images that a volume still has. Any other version of a file may be from a still earlier image,
-/// or from the application. It is recorded as ignored, so that it stays, and never is a conflict.
+/// Returns the files of former images that a volume still has. Any other version of a file may be from the application.
 fn infer_manifest(
     data: &Path,
     former: Vec<ProjectFile>,
@@ -69,15 +63,7 @@ fn infer_manifest(
     let candidates = [former.as_slice(), files].concat();
     let volume = Listing::read(data, &candidates, &[])?.entries;
     let is_present = |file: &ProjectFile| volume.get(&file.path) == Some(&VolumeEntry::of(file));
-    let mut manifest: Vec<ProjectFile> = candidates.into_iter().filter(is_present).collect();
-    for change in project_archive::compare(&manifest, files, &volume) {
-        if change.action == FileAction::Conflict
-            && let Ok(index) = files.binary_search_by(|file| file.path.cmp(&change.path))
-        {
-            manifest.push(ProjectFile { git_status: Some(GitStatus::Ignored), ..files[index].clone() });
-        }
-    }
-    Ok(manifest)
+    Ok(candidates.into_iter().filter(is_present).collect())
 }
 
 /// Returns the entries that can be delivered, sorted by path.

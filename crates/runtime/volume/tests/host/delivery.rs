@@ -210,11 +210,8 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     let data = volumes.create(options).unwrap().mount_point;
     [("css", "1"), ("gone", "1"), ("own", "9")].iter().for_each(|(name, text)| write(&data.join(name), text));
     let deliver = |layers: &[PathBuf]| {
-        let (former_images, on_conflict) = (std::slice::from_ref(&first), OnConflict::Fail);
-        volumes.deliver_image(
-            "data",
-            ImageDelivery { source: "app", layers, former_images, target: "/s", on_conflict },
-        )
+        let former_images = std::slice::from_ref(&first);
+        volumes.deliver_image("data", ImageDelivery { source: "app", layers, former_images, target: "/s" })
     };
 
     deliver(&second).unwrap();
@@ -226,7 +223,8 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     deliver(&first).unwrap();
     assert_eq!(contents(&data), ["css=1", "gone=1", "js/new=2", "own=9"]);
     write(&data.join("css"), "9");
-    assert!(matches!(deliver(&second), Err(Error::FileConflicts { .. })));
+    deliver(&second).unwrap();
+    assert_eq!(contents(&data), ["css=9", "gone=1", "js/new=2", "own=9"]);
 }
 
 #[test]
