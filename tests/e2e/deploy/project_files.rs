@@ -128,6 +128,10 @@ services:
         fs::set_permissions(dir.path().join(name), Permissions::from_mode(0o600)).unwrap();
         std::os::unix::fs::chown(dir.path().join(name), Some(1234), None).unwrap();
     }
+    for name in ["conf/tls", "own", "fixed", "shared"] {
+        fs::set_permissions(dir.path().join(name), Permissions::from_mode(0o700)).unwrap();
+        std::os::unix::fs::chown(dir.path().join(name), Some(1234), None).unwrap();
+    }
     let lab = Lab::start_hiding("private-files", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("nginx");
@@ -136,11 +140,12 @@ services:
 
     let paths = "/key /conf/tls/key /data/key /conf/tls/public";
     for (service, expected) in [
-        ("user", "33:600 33:600 33:600 0:644"),
-        ("fixed", "0:600 0:600 0:600 0:644"),
-        ("root", "1234:600 1234:600 1234:600 0:644"),
+        ("user", "33:600 33:600 33:600 0:644 33:700 33:700"),
+        ("fixed", "0:600 0:600 0:600 0:644 0:700 0:700"),
+        ("root", "1234:600 1234:600 1234:600 0:644 1234:700 1234:700"),
     ] {
-        let modes = drover.run(&format!("exec shop_{service}.1 stat -c %u:%a {paths}")).success();
+        let modes =
+            drover.run(&format!("exec shop_{service}.1 stat -c %u:%a {paths} /conf/tls /data")).success();
         assert_eq!(Vec::from_iter(modes.split_whitespace()).join(" "), expected, "{service}");
         drover.run(&format!("exec shop_{service}.1 cat {paths}")).prints(&["texttexttexttext"]);
     }

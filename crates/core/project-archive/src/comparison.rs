@@ -123,10 +123,12 @@ impl<'a> Comparison<'a> {
 
     fn action(&self, path: &str) -> Option<FileAction> {
         match (self.last.get(path), self.project.get(path)) {
-            // A change of only the mode is no reason for a conflict.
+            // A change of only the mode is no reason for a conflict. A directory keeps its mode, since the application has data in it.
             (Some(old), Some(new))
                 if VolumeEntry::of(old) == VolumeEntry::of(new)
-                    && (has_same_mode(old, new) || !self.has(&self.last, path)) =>
+                    && (has_same_mode(old, new)
+                        || new.kind == ProjectFileKind::Directory
+                        || !self.has(&self.last, path)) =>
             {
                 None
             }

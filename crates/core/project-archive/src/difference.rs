@@ -36,7 +36,7 @@ pub(crate) fn difference(base: &[ProjectFile], files: &[ProjectFile], tree: &Tre
         }
     }
     let parents: Vec<String> = layer.keys().flat_map(|path| ancestors(path)).map(str::to_owned).collect();
-    layer.extend(parents.into_iter().map(|path| (path, Entry::Directory)));
+    layer.extend(parents.into_iter().filter_map(|path| tree.get(&path).cloned().map(|entry| (path, entry))));
 
     let size_of = |path: &String| new.get(path.as_str()).copied().map_or(ENTRY_BYTES, stored_bytes);
     let layer_bytes: u64 = layer.keys().map(size_of).sum();

@@ -38,6 +38,9 @@ pub(crate) fn write_entry(salt: &str, path: &str, entry: &Entry, size_bytes: u64
     };
     let record = match entry {
         Entry::Directory => Record { type_flag: b'5', ..plain },
+        Entry::PrivateDirectory(private) => {
+            Record { type_flag: b'5', mode: private.mode, uid: private.uid, ..plain }
+        }
         Entry::File { private: Some(private), .. } => {
             Record { mode: private.mode, uid: private.uid, ..plain }
         }

@@ -154,6 +154,9 @@ fn kind_of(entry: &archive::Entry) -> Option<(ProjectFileKind, Option<PrivateFil
         let kind = if entry.mode & 0o100 == 0 { ProjectFileKind::File } else { ProjectFileKind::Executable };
         return Some((kind, Some(PrivateFile { mode: entry.mode, uid: entry.uid })));
     }
+    if entry.kind == EntryKind::Directory && entry.mode & !0o700 == 0 {
+        return Some((ProjectFileKind::Directory, Some(PrivateFile { mode: entry.mode, uid: entry.uid })));
+    }
     let kinds = [
         (EntryKind::Directory, 0o755, ProjectFileKind::Directory),
         (EntryKind::File, 0o644, ProjectFileKind::File),
@@ -174,15 +177,17 @@ fn is_metadata(entry: &archive::Entry, name: &str) -> bool {
         && entry.xattrs.is_empty()
 }
 
-/// Nodes copy these paths as root, so each has to be a regular file of the archive.
+/// Nodes copy these paths as root, so each has to be a regular file or a private directory of the archive.
 fn check_private_files(entry: &archive::Entry, content: impl Read, files: &Files) -> Result<(), Error> {
     if entry.size > files.keys().map(|path| path.len() as u64 + 1).sum::<u64>() {
         return Err(invalid(entry));
     }
     let (text, mut seen) = (io::read_to_string(content)?, BTreeSet::new());
     for path in text.split_terminator('\0') {
-        let kind = files.get(path).map(|file| file.kind);
-        if !matches!(kind, Some(ProjectFileKind::File | ProjectFileKind::Executable)) || !seen.insert(path) {
+        let is_valid = files.get(path).is_some_and(|file| {
+            matches!(file.kind, ProjectFileKind::File | ProjectFileKind::Executable) || file.private.is_some()
+        });
+        if !is_valid || !seen.insert(path) {
             return Err(invalid(entry));
         }
     }

@@ -4,7 +4,7 @@ use engine_json::GitStatus;
 
 use crate::{Entry, Tree};
 
-/// The paths of the private files of the whole archive, which spares nodes a search.
+/// The paths of the private files and directories of the whole archive, which spares nodes a search.
 pub(crate) const PRIVATE_FILES: &str = "private-files";
 /// One letter for each file of the layer, in the order of their paths.
 pub(crate) const GIT_STATUS: &str = "git-status";
@@ -12,8 +12,13 @@ pub(crate) const GIT_STATUS: &str = "git-status";
 pub(crate) const ORIGIN: &str = "origin";
 pub(crate) const ORIGIN_BYTES_MAX: u64 = 64;
 
-pub(crate) fn private_paths(tree: &Tree) -> Vec<String> {
-    let private = tree.iter().filter(|(_, entry)| matches!(entry, Entry::File { private: Some(_), .. }));
+/// Nodes of format 6 accept no directory.
+pub(crate) fn private_paths(tree: &Tree, is_format_6: bool) -> Vec<String> {
+    let private = tree.iter().filter(|(_, entry)| match entry {
+        Entry::File { private, .. } => private.is_some(),
+        Entry::PrivateDirectory(_) => !is_format_6,
+        Entry::Directory | Entry::Symlink(_) | Entry::Whiteout => false,
+    });
     private.map(|(path, _)| format!("{path}\0")).collect()
 }
 

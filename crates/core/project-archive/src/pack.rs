@@ -74,8 +74,10 @@ impl Source {
     fn pack_layer(&self, mut tree: Tree, base: Option<&ArchiveBase>) -> Result<Packed, Error> {
         if self.is_format_6 {
             for entry in tree.values_mut() {
-                if let Entry::File { private, .. } = entry {
-                    *private = None;
+                match entry {
+                    Entry::File { private, .. } => *private = None,
+                    Entry::PrivateDirectory(_) => *entry = Entry::Directory,
+                    Entry::Directory | Entry::Symlink(_) | Entry::Whiteout => {}
                 }
             }
         }
@@ -91,7 +93,7 @@ impl Source {
     }
 
     fn trailer(&self, layer: &Tree) -> Vec<u8> {
-        let mut private = metadata::private_paths(&self.tree);
+        let mut private = metadata::private_paths(&self.tree, self.is_format_6);
         if self.is_format_6 && private.len() > FORMAT_6_PRIVATE_FILES_MAX {
             private.clear();
         }

@@ -233,3 +233,17 @@ fn only_regular_files_of_the_archive_can_be_marked_as_private() {
         assert_eq!(list(tar.as_slice()).is_ok(), is_valid, "{path}");
     }
 }
+
+#[test]
+fn private_directory_keeps_its_mode_in_each_layer() {
+    let dir = tempfile::tempdir().unwrap();
+    let base = base_of(&project(dir.path(), "chmod 700 a"));
+    let edited = project(dir.path(), "chmod 700 a && echo 2 >a/d");
+
+    let layered = edited.pack_over(&base, &edited.pack().unwrap()).unwrap().unwrap();
+    let former = Source { is_format_6: true, ..edited }.pack().unwrap();
+
+    let private = layered.files.iter().filter_map(|file| Some((file.path.as_str(), file.private?.mode)));
+    assert_eq!(Vec::from_iter(private), [("a", 0o700)]);
+    assert!(former.files.iter().all(|file| file.private.is_none()));
+}

@@ -23,6 +23,8 @@ pub type Tree = BTreeMap<String, Entry>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
     Directory,
+    /// A directory for which only its owner has permissions.
+    PrivateDirectory(PrivateFile),
     /// A regular file. Its size and content are read when it is packed.
     File {
         source: PathBuf,
@@ -33,6 +35,12 @@ pub enum Entry {
     Symlink(String),
     /// The removal of a path of the base. No source has one.
     Whiteout,
+}
+
+impl Entry {
+    pub fn is_directory(&self) -> bool {
+        matches!(self, Self::Directory | Self::PrivateDirectory(_))
+    }
 }
 
 /// The reason why a source cannot be uploaded.
@@ -132,6 +140,8 @@ impl Reader<'_> {
         }
         let failed = |source| Error::Read { path: path.to_owned(), source };
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
+        let (mode, uid) = (metadata.mode() & 0o777, metadata.uid());
+        let private = (mode & GROUP_AND_OTHERS == 0).then_some(PrivateFile { mode, uid });
         let entry = if metadata.is_symlink() {
             let link = fs::read_link(path).map_err(failed)?;
             match link.to_str().filter(|_| stays_inside(&link, depth)) {
@@ -143,11 +153,9 @@ impl Reader<'_> {
                 self.budget_bytes.checked_sub(metadata.len()).ok_or(crate::Error::TooLarge)?;
             // Callers can still leave out an unreadable file here.
             File::open(path).map_err(failed)?;
-            let (mode, uid) = (metadata.mode() & 0o777, metadata.uid());
-            let private = (mode & GROUP_AND_OTHERS == 0).then_some(PrivateFile { mode, uid });
             Entry::File { source: path.to_owned(), is_executable: mode & 0o100 != 0, private }
         } else if metadata.is_dir() {
-            Entry::Directory
+            private.map_or(Entry::Directory, Entry::PrivateDirectory)
         } else {
             return Err(Error::SpecialFile(path.to_owned()));
         };

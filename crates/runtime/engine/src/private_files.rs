@@ -1,4 +1,4 @@
-//! The private files of project archives, which only their owner can read.
+//! The private files and directories of project archives, which only their owner can read.
 //!
 //! They have the owner that they had on the client, as under Compose, unless the user of a container could not read them then.
 
@@ -89,17 +89,24 @@ impl Engine {
 impl PrivateUpload {
     fn copy_to(&self, top: &Path, uid: u32) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(top)?;
+        fs::set_permissions(top, Permissions::from_mode(0o755))?;
         for entry in &self.paths {
             let path = Unpacked::path_in_layer(entry);
-            for directory in path.ancestors().skip(1).map(|directory| top.join(directory)) {
-                fs::create_dir_all(&directory)?;
+            // The paths are sorted, so that a private parent exists already.
+            let parents = Vec::from_iter(path.ancestors().skip(1).map(|directory| top.join(directory)));
+            for directory in parents.iter().rev().filter(|directory| !directory.exists()) {
+                fs::create_dir(directory)?;
                 fs::set_permissions(directory, Permissions::from_mode(0o755))?;
             }
-            let copy = top.join(&path);
-            fs::copy(self.unpacked.path(entry), &copy)?;
+            let (original, copy) = (self.unpacked.path(entry), top.join(&path));
+            if original.is_dir() {
+                fs::create_dir_all(&copy)?;
+            } else {
+                fs::copy(&original, &copy)?;
+            }
             chown(&copy, Some(uid), None)?;
             // Archives of format 6 have public modes.
-            fs::set_permissions(&copy, Permissions::from_mode(fs::metadata(&copy)?.mode() & 0o700))?;
+            fs::set_permissions(&copy, Permissions::from_mode(fs::metadata(&original)?.mode() & 0o700))?;
         }
         Ok(())
     }

@@ -161,6 +161,9 @@ pub(crate) fn fill(
     files: &[ProjectFile],
     locate: &dyn Fn(&str) -> PathBuf,
 ) -> Result<(), archive::Error> {
+    if let Some(private) = files.first().filter(|top| top.path.is_empty()).and_then(|top| top.private) {
+        crate::project::make_private(&archive::Root::open_volume(data)?, Path::new("/"), private)?;
+    }
     let listing = Listing::read(data, &[], &[])?;
     let written: Vec<_> = files.iter().filter(|file| !file.path.is_empty()).collect();
     Writer::stage(data, &listing, Content { kind: SourceKind::Project, locate }, &written)?.commit(&[])

@@ -1,6 +1,6 @@
 //! Project volumes: volumes that take the place of a writable directory of a compose project.
 //!
-//! Their directories are writable for all, because services with different users share them, and because an entry point
+//! Unless they are private, their directories are writable for all, because services with different users share them, and because an entry point
 //! may change its user. Their files are not: MySQL and others ignore a configuration that everyone can write.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use archive::{Entry, EntryKind, Owner, Root};
-use engine_json::ProjectFile;
+use engine_json::{PrivateFile, ProjectFile};
 
 use crate::disk::NewVolume;
 use crate::volumes::lock;
@@ -90,6 +90,15 @@ pub(crate) fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Er
     Ok(())
 }
 
+pub(crate) fn make_private(
+    root: &Root,
+    directory: &Path,
+    private: PrivateFile,
+) -> Result<(), archive::Error> {
+    let entry = Entry { uid: private.uid, mode: private.mode, ..root.directory_entry(directory)? };
+    root.set_directory_metadata(directory, &entry, Owner::FromArchive)
+}
+
 /// Returns the owner of the directory that contains a path; root for the top of the volume.
 pub(crate) fn parent_owner(root: &Root, path: &Path) -> u32 {
     let path = Path::new("/").join(path);
@@ -101,30 +110,44 @@ pub(crate) fn parent_owner(root: &Root, path: &Path) -> u32 {
 fn set_first_owner(root: &Root, path: &Path, uid: u32) -> Result<(), archive::Error> {
     let path = Path::new("/").join(path);
     let inherited = parent_owner(root, &path);
-    let is_unclaimed = |entry: &Entry| {
-        entry.mode == DIRECTORY_MODE && entry.uid != uid && [0, inherited].contains(&entry.uid)
-    };
     let directory = match root.directory_entry(&path) {
-        Ok(entry) if !is_unclaimed(&entry) => return Ok(()),
+        Ok(entry) if !is_unclaimed(&entry, inherited, uid) => return Ok(()),
         Err(archive::Error::NotADirectory { .. }) => None,
         found => Some(found?),
     };
-    root.visit(&path, &mut |entry, file| {
-        if entry.kind == EntryKind::Directory && !entry.path.is_empty() && is_unclaimed(&entry) {
+    change_owner(root, &path, directory, inherited, uid)
+}
+
+/// Gives a user a path, which may be this `directory`, and the directories and public files in it that still belong to root.
+/// Those of the `former` owner pass too if they are directories, or if the path is private.
+pub(crate) fn change_owner(
+    root: &Root,
+    path: &Path,
+    directory: Option<Entry>,
+    former: u32,
+    uid: u32,
+) -> Result<(), archive::Error> {
+    let is_private = directory.as_ref().is_some_and(|entry| entry.mode != DIRECTORY_MODE);
+    root.visit(path, &mut |entry, file| {
+        if entry.kind == EntryKind::Directory && !entry.path.is_empty() && is_unclaimed(&entry, former, uid) {
             let inner = path.join(OsStr::from_bytes(&entry.path));
             return root.set_directory_metadata(&inner, &Entry { uid, ..entry }, Owner::FromArchive);
         }
-        let is_public =
-            entry.kind == EntryKind::File && entry.uid == 0 && entry.mode & READABLE_BY_OTHERS != 0;
+        let passes = entry.uid == 0 || is_private && entry.uid == former;
+        let is_public = entry.kind == EntryKind::File && passes && entry.mode & READABLE_BY_OTHERS != 0;
         let Some(file) = file.filter(|_| is_public) else { return Ok(()) };
         fchown(file, Some(uid), None).map_err(|source| archive::Error::File {
             action: "change an owner in",
-            path: path.clone(),
+            path: path.to_owned(),
             source,
         })
     })?;
     // Last, so that an interrupted change is repeated.
     directory.map_or(Ok(()), |entry| {
-        root.set_directory_metadata(&path, &Entry { uid, ..entry }, Owner::FromArchive)
+        root.set_directory_metadata(path, &Entry { uid, ..entry }, Owner::FromArchive)
     })
+}
+
+fn is_unclaimed(directory: &Entry, inherited: u32, uid: u32) -> bool {
+    directory.mode == DIRECTORY_MODE && directory.uid != uid && [0, inherited].contains(&directory.uid)
 }

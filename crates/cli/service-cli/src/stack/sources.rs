@@ -130,7 +130,7 @@ impl Archives {
         if let Some(running) = running {
             tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
         }
-        if is_volume && (tree.is_empty() || tree == tree::empty()) {
+        if is_volume && tree.len() <= 1 && tree.values().all(Entry::is_directory) {
             return Ok(());
         }
         for (name, entry) in &tree {

@@ -111,7 +111,7 @@ impl VolumeSource<'_> {
         let Ok(content) = tree::read(&self.path(name), self.allowed) else { return u64::MAX };
         let size = |entry: &Entry| match entry {
             Entry::File { source, .. } => source.metadata().map_or(0, |metadata| metadata.len()),
-            Entry::Directory | Entry::Symlink(_) | Entry::Whiteout => 0,
+            Entry::Directory | Entry::PrivateDirectory(_) | Entry::Symlink(_) | Entry::Whiteout => 0,
         };
         content.values().map(|entry| size(entry) + BYTES_MAX / ENTRIES_MAX as u64).sum()
     }

@@ -15,7 +15,7 @@ use nix::unistd::{UnlinkatFlags, fchownat, symlinkat, syncfs, unlinkat};
 
 use super::listing::{Listing, file_type, stat};
 use super::{SourceKind, failed};
-use crate::project::create_missing;
+use crate::project::{create_missing, make_private};
 
 /// It is in the volume, whose directory may be the mount point of another file system.
 const STAGING: &str = ".drover-delivery";
@@ -128,7 +128,7 @@ impl<'a> Writer<'a> {
         let path = Path::new(&directory.path);
         create_missing(&self.root, path)?;
         if self.content.kind == SourceKind::Project {
-            return Ok(());
+            return directory.private.map_or(Ok(()), |private| make_private(&self.root, path, private));
         }
         let Access { uid, gid, mode } = self.access(directory).map_err(failed("read", &directory.path))?;
         let entry = Entry { uid, gid, mode, ..self.root.directory_entry(path)? };
