@@ -44,9 +44,11 @@ pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
             continue;
         };
         let is_unreadable = metadata.is_dir() && path.read_dir().is_err();
-        // A server of a database lets no other user in, and changes its directory when it starts.
+        // A server of a database lets no other user in. Not each one changes its directory when it starts.
         if is_unreadable || has_database_files(&path) || is_local_sqlite(&path, &name, git) {
-            data.database_changed_at = data.database_changed_at.max(Some(nanoseconds(metadata.modified())));
+            let inner = path.read_dir().into_iter().flatten().flatten().flat_map(|entry| entry.metadata());
+            let changed_at = inner.chain([metadata]).map(|it| nanoseconds(it.modified())).max();
+            data.database_changed_at = data.database_changed_at.max(changed_at);
         } else if metadata.is_dir() {
             let names = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
             let names = names.filter(|it| SETTINGS.iter().all(|setting| it != *setting));
@@ -105,6 +107,18 @@ mod tests {
             assert_eq!(data.has_files, has_files, "{files}");
             assert_eq!(data.database_changed_at.is_some(), has_database, "{files}");
         }
+    }
+
+    #[test]
+    fn database_changes_with_a_file_that_is_written_in_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let later = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(8_000_000_000);
+        fs::write(dir.path().join("PG_VERSION"), "1").unwrap();
+        fs::File::create(dir.path().join("rows")).unwrap().set_modified(later).unwrap();
+
+        let data = find_data(dir.path(), &FileStatuses::default());
+
+        assert_eq!(data.database_changed_at, Some(nanoseconds(Ok(later))));
     }
 
     #[test]
