@@ -171,7 +171,10 @@ fn print_mounts(context: &mut Context, plan: &StackPlan) -> Result<()> {
     for mount in plan.steps.iter().flat_map(|step| &step.project_mounts) {
         sources.entry((&mount.source, &mount.description)).or_default().extend(&mount.changes);
     }
-    for ((source, description), changes) in sources {
+    // A mount also has the changes of the mounts in it.
+    let mut printed = BTreeSet::new();
+    for ((source, description), mut changes) in sources {
+        changes.retain(|change| printed.insert(*change));
         context.console.write_line(&format!("Mounting {source}: {description}"))?;
         for change in format::abridged(changes.into_iter().cloned().collect()) {
             context.console.write_line(&format!("  {change}"))?;

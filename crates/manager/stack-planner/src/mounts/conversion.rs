@@ -173,7 +173,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 } else if facts.volumes.contains(&volume) && self.is_database(path) {
                     format!("volume {volume}, a database, which gets no later files")
                 } else {
-                    format!("volume {volume}, with the files of {}", facts.names.relative(root))
+                    format!("volume {volume}, with the files of {name}")
                 }
             }
         };

@@ -44,10 +44,10 @@ pub(super) fn change_lines(
         let name = facts.names.relative(path);
         match action {
             FileAction::Add => lines.push(format!("added {name}")),
-            FileAction::Update | FileAction::Present => lines.push(format!("changed {name}")),
+            FileAction::Update => lines.push(format!("changed {name}")),
             FileAction::Remove => lines.push(format!("removed {name}")),
             FileAction::Skip => skipped.push(path),
-            FileAction::Conflict => {}
+            FileAction::Conflict | FileAction::Present => {}
         }
     }
     if !skipped.is_empty() {
