@@ -101,6 +101,8 @@ fn web(request: &str) -> io::Result<String> {
         "uploads" => store("uploads", UPLOADS_DIR, request),
         "state" => {
             let mut state = version()? + &uploads("uploads")? + &store("pages", CONFIGURATION_DIR, request)?;
+            let local = fs::read_to_string(Path::new(CONFIGURATION_DIR).join("local.conf"));
+            state += &format!("local: {}\n", local.unwrap_or_default());
             for (name, variable) in [("variable", "PASSWORD"), ("mode", "MODE")] {
                 state += &format!("{name}: {}\n", env::var(variable).unwrap_or_default());
             }

@@ -6,11 +6,12 @@ use std::process::Command;
 
 use super::cluster::{Cluster, MANAGER, REGISTRY};
 use super::model::Model;
-use super::project::{Stack, Storage, Variables};
+use super::project::{LOCAL_SETTING, Stack, Storage, Variables};
 use super::step::{Defect, Mistake, Place};
 use crate::support::CommandOutput;
 
 const IGNORED: &str = "data\nkey.txt\n.env\n";
+const LOCAL_FILE: &str = "conf/local.conf";
 /// What a developer keeps in `.env` once the cluster has the variables of production.
 const DEVELOPMENT_VARIABLES: &str = "PASSWORD=development\n";
 
@@ -51,6 +52,11 @@ impl Directory {
                 fs::write(self.outer_path.join(name), text).unwrap();
             }
         }
+    }
+
+    /// Adds the ignored file, which a new stack cannot have from an earlier deployment.
+    pub fn add_local_file(&self) {
+        update(&self.outer_path.join(LOCAL_FILE), Some(&LOCAL_SETTING.to_string()));
     }
 
     /// Runs an action while the checkout has the defect that causes a mistake.
@@ -112,17 +118,22 @@ fn files(stack: &Stack, model: &Model) -> Vec<(&'static str, Option<String>)> {
         Variables::EnvFile => Some(format!("PASSWORD={}\n", version.variable)),
         Variables::Cluster => is_of_developer.then(|| DEVELOPMENT_VARIABLES.to_owned()),
     };
+    let ignored_file = if project.can_write_configuration() { "" } else { LOCAL_FILE };
     let mut files = vec![
         ("compose.yaml", Some(project.compose_file(stack, version))),
         ("Dockerfile", Some(format!("FROM {REGISTRY}/base\nCOPY code /app/code\n"))),
         ("db/Dockerfile", Some(format!("FROM {REGISTRY}/postgres\nENV {database_variable}\n"))),
         (".dockerignore", Some(IGNORED.to_owned())),
-        (".gitignore", project.has_git.then(|| IGNORED.to_owned())),
+        (".gitignore", project.has_git.then(|| format!("{IGNORED}{ignored_file}"))),
         (".env", env_file),
         ("code", Some(version.code.to_string())),
         ("conf/site.conf", Some(version.configuration.to_string())),
         ("key.txt", Some(version.secret.to_string())),
     ];
+    // Nobody copies an ignored file to a fresh clone.
+    if !project.has_git || ignored_file.is_empty() || model.checkout.number == 0 {
+        files.push((LOCAL_FILE, Some(LOCAL_SETTING.to_string())));
+    }
     files.extend(project.further_files(version).into_iter().map(|(name, text)| (name, Some(text))));
     files
 }

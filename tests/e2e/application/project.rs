@@ -13,6 +13,8 @@ use super::step::Defect;
 const BASE_MODE: u32 = 0;
 const PRODUCTION_MODE: u32 = 1;
 const DEVELOPMENT_MODE: u32 = 2;
+/// The content of a file that Git ignores if its mount is read-only.
+pub const LOCAL_SETTING: u32 = 1;
 
 /// The choices of a team. Steps change only `variables`. Most are plain, since users write few options.
 #[derive(Debug, Clone, Copy)]
@@ -164,10 +166,11 @@ impl Project {
     }
 
     /// Returns the numbers that each replica of a version serves, with their names.
-    pub fn served_numbers(&self, version: &Version) -> [(&'static str, u32); 5] {
+    pub fn served_numbers(&self, version: &Version) -> [(&'static str, u32); 6] {
         [
             ("code", version.code),
             ("configuration", version.configuration),
+            ("local", LOCAL_SETTING),
             ("secret", version.secret),
             ("variable", version.variable),
             ("mode", if self.files == Files::None { BASE_MODE } else { PRODUCTION_MODE }),

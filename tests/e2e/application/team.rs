@@ -93,6 +93,9 @@ impl<'a> Team<'a> {
             self.stored_variable = Some(before.version.variable);
         }
         self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
+        if step == Step::RemoveAndDeploy {
+            self.dir.add_local_file();
+        }
         if step == Step::RenameDatabaseWithoutPrune {
             // This may be refused, or wait. The database notices if it runs twice.
             let line = self.deploy_command(" --prune=false");

@@ -9,6 +9,7 @@ mod export;
 mod files;
 mod git;
 mod history;
+mod ignored_files;
 mod logs;
 mod ls;
 mod only_copies;

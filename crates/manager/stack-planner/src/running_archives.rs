@@ -25,8 +25,16 @@ impl Planner<'_> {
     }
 
     fn running_mount(&self, mount: &ProjectMount) -> Option<&Mount> {
-        let service = self.current.services.iter().find(|service| service.spec.name == mount.service)?;
-        service.spec.task_template.container_spec.as_ref()?.mounts.iter().find(|it| it.target == mount.target)
+        let mut services = Vec::from_iter(&self.current.services);
+        if services.iter().any(|service| service.spec.name == mount.service) {
+            services.retain(|service| service.spec.name == mount.service);
+        } else {
+            // A renamed service takes over from one that the files no longer define.
+            let defined = &self.request.release.services;
+            services.retain(|service| defined.iter().all(|it| it.spec.name != service.spec.name));
+        }
+        let containers = services.into_iter().flat_map(|service| &service.spec.task_template.container_spec);
+        containers.flat_map(|it| &it.mounts).find(|it| it.target == mount.target)
     }
 
     fn archive_of(&self, mount: &Mount) -> Option<String> {

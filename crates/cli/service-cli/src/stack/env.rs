@@ -130,7 +130,7 @@ pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<Stack
 
 /// Keeps a replaced `.env` out of the images and mounts of a stack, unless Git tracks it, so that every checkout has it.
 pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
-    let Some(file) = stack.replaced_env_file.take().filter(|file| file.is_file()) else { return Ok(()) };
+    let Some(file) = stack.replaced_env_file.take_if(|file| file.is_file()) else { return Ok(()) };
     if FileStatuses::read(&file).await?.of("") == GitStatus::Tracked {
         return Ok(());
     }

@@ -145,29 +145,32 @@ impl FileStatuses {
         let mut deleted = names.clone();
         deleted.retain(|name| {
             let path = self.source.join(name);
-            // Git does not answer for a path behind a link.
             path.symlink_metadata().is_err()
                 && resolve(&path) == path
                 && !self.sparse.contains(name)
                 && !self.absent_submodules.iter().any(|dir| Path::new(name).starts_with(dir))
         });
-        if self.has_repository() {
-            let paths: Vec<String> = deleted.iter().map(|name| format!("./{name}")).collect();
-            for paths in paths.chunks(PATHS_PER_COMMAND) {
-                let mut arguments = vec![
-                    "--no-literal-pathspecs",
-                    "-c",
-                    "core.quotePath=false",
-                    "check-ignore",
-                    "--no-index",
-                ];
-                arguments.extend(paths.iter().map(String::as_str));
-                for ignored in run(&self.source, &arguments).await?.lines() {
-                    deleted.remove(ignored.trim_start_matches("./"));
-                }
+        Ok(&deleted - &self.ignored(&deleted).await?)
+    }
+
+    /// Returns those of these paths that match a pattern of ignored files. Neither they nor the source need to exist.
+    pub(super) async fn ignored(&self, names: &BTreeSet<String>) -> Result<BTreeSet<String>> {
+        let (Some(root), mut ignored) = (&self.root, BTreeSet::new()) else { return Ok(BTreeSet::new()) };
+        let mut paths = Vec::new();
+        for path in names.iter().map(|name| PathBuf::from_iter(self.source.join(name).components())) {
+            // Git does not answer for a path behind a link.
+            if resolve(&path) == path {
+                paths.push(format!("./{}", path.strip_prefix(root)?.display()));
             }
         }
-        Ok(deleted)
+        for paths in paths.chunks(PATHS_PER_COMMAND) {
+            let mut arguments =
+                vec!["--no-literal-pathspecs", "-c", "core.quotePath=false", "check-ignore", "--no-index"];
+            arguments.extend(paths.iter().map(String::as_str));
+            ignored
+                .extend(run(root, &arguments).await?.lines().filter_map(|it| self.name_of(&root.join(it))));
+        }
+        Ok(ignored)
     }
 
     /// Returns the statuses of a repository that ignores all but one file.
@@ -182,7 +185,7 @@ impl FileStatuses {
         self.of(path) == GitStatus::Tracked && !self.modified.contains(path)
     }
 
-    fn has_repository(&self) -> bool {
+    pub(super) fn has_repository(&self) -> bool {
         self.root.is_some()
     }
 
@@ -255,13 +258,13 @@ async fn run(checkout: &Path, arguments: &[&str]) -> Result<String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use GitStatus::{Ignored, Tracked, Untracked};
 
     use super::*;
 
     /// Runs a script in a new directory. Its command `save` commits all files of the current directory.
-    fn checkout(script: &str) -> tempfile::TempDir {
+    pub(crate) fn checkout(script: &str) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let save =
             "save() { git init -q; git add -A; git -c user.name=a -c user.email=a@a.test commit -qm a; }";

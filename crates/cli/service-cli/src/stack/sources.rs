@@ -1,17 +1,17 @@
 //! Reads the sources of a project's mounts on this computer, and uploads their archives.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt as _;
+use std::fs::{Metadata, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
 use compose::Stack;
 use engine_json::{
-    ArchiveBase, ClientQueries, LocalPath, PackedSource, PathKind, ProjectArchives, ProjectFile,
-    SourceContent, SourceQuery,
+    ArchiveBase, ClientQueries, DeliveryRequest, LocalPath, Omission, PackedSource, PathKind,
+    ProjectArchives, ProjectFile, ProjectFileKind, SourceContent, SourceQuery,
 };
 use image_reference::{Digest, ProjectArchive};
 use model::FormatVersion;
@@ -20,6 +20,7 @@ use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 use super::git::FileStatuses;
+use super::ignored_files;
 use super::volume_source::{VolumeSource, has_database_files, is_sqlite};
 
 const GROUP_AND_OTHERS: u32 = 0o077;
@@ -48,7 +49,7 @@ pub(super) struct Archives {
     replaced_env_file: Option<PathBuf>,
     /// By their names.
     packed: BTreeMap<String, Upload>,
-    /// The directories with files from outside of a sparse checkout, which the uploads read.
+    /// The directories with files that this checkout lacks, which the uploads read.
     checked_out: Vec<TempDir>,
     /// The packed files that are pointers of Git LFS.
     pub lfs_pointers: BTreeSet<PathBuf>,
@@ -150,6 +151,9 @@ impl Archives {
             source.statuses = source.tree.keys().map(status_of).collect();
             source.origin =
                 if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };
+        } else {
+            self.complete_upload(context, &mut source, &git, running.and_then(Option::as_deref), answer)
+                .await?;
         }
         let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
         let name = upload.packed.archive.to_string();
@@ -167,6 +171,7 @@ impl Archives {
         let root = &answer.query.path.clone();
         let is_new = match answer.query.content {
             SourceContent::Empty => return Ok(tree::empty()),
+            SourceContent::ReadOnly if answer.kind == PathKind::Missing => return Ok(Tree::new()),
             SourceContent::ReadOnly => return Ok(tree::read(root, &self.allowed)?),
             SourceContent::NewVolume => true,
             SourceContent::ExistingVolume => false,
@@ -174,6 +179,52 @@ impl Archives {
         let (allowed, mounted, databases) = (&self.allowed, &self.mounted, &queries.database_paths);
         let adopted_at = queries.adopted.get(root).copied();
         Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new, adopted_at }.read(answer)?)
+    }
+
+    /// Gives an upload the deployed files that Git ignores, unless this directory has supplied them. That is its origin.
+    async fn complete_upload(
+        &mut self,
+        context: &Context,
+        source: &mut Source,
+        git: &FileStatuses,
+        running: Option<&str>,
+        answer: &mut PackedSource,
+    ) -> Result<()> {
+        let (path, running) = (&answer.query.path, running.filter(|_| git.has_repository()));
+        let deployed: Vec<ProjectFile> = self.ask_cluster(context, running, "").await?.unwrap_or_default();
+        let supplier = deployed.first().and_then(|file| file.origin.clone());
+        let has_ignored = ignored_files::has_any(&source.tree, git);
+        let mut kept = Vec::new();
+        if supplier.is_none() || supplier != self.origin {
+            kept = ignored_files::kept(&deployed, &source.tree, git).await?;
+            kept.retain(|file| self.replaced_env_file != Some(path.join(&file.path)));
+        }
+        if let Some(archive) = running.and_then(ProjectArchive::parse).filter(|_| !kept.is_empty()) {
+            let files =
+                Vec::from_iter(kept.iter().filter(|it| it.kind != ProjectFileKind::Directory).cloned());
+            let paths = files.iter().map(|file| PathBuf::from_iter(path.join(&file.path).components()));
+            let omission = Omission { paths: paths.collect(), reason: "Git ignores them".to_owned() };
+            let route = self.route(&format!("{}/content", archive.digest()));
+            let content = context.engine.post_json_lines(route, &DeliveryRequest { files }).await?;
+            // Other users of this computer must not read them.
+            let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir()?;
+            ignored_files::add(&mut source.tree, &kept, &deployed, content.into_reader(), dir.path()).await?;
+            self.checked_out.push(dir);
+            answer.omission = Some(omission).filter(|omission| !omission.paths.is_empty());
+        }
+        ensure!(!source.tree.is_empty(), "it does not exist, and its deployed files would be removed");
+        let origin = match (has_ignored, kept.is_empty()) {
+            (true, true) => self.origin.clone(),
+            (false, false) => supplier.clone(),
+            // No directory has supplied all ignored files, or there are none.
+            (true, false) | (false, true) => None,
+        };
+        source.origin = supplier;
+        // Another origin alone must not update a service.
+        if origin != source.origin && (deployed.is_empty() || source.pack()?.files != deployed) {
+            source.origin = origin;
+        }
+        Ok(())
     }
 
     /// Returns the files of the running archive that the commit has, but not this checkout. They are no deletions.

@@ -153,7 +153,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 if let Some(Running::Uploaded(old)) = facts.running(source) {
                     changes = self.changed_files(path, &old.to_string(), &mount.source);
                 }
-                if source.kind == PathKind::Missing {
+                if source.kind == PathKind::Missing && !has_uploaded_files(facts, source) {
                     "an empty directory, since it does not exist".to_owned()
                 } else {
                     "uploaded read-only".to_owned()
@@ -186,7 +186,17 @@ impl<'p, 'a> Converter<'p, 'a> {
     fn uploaded_mount(&mut self, source: &Source) -> Option<Mount> {
         let is_empty = source.kind == PathKind::Missing && !has_uploaded_files(self.facts, source);
         let content = if is_empty { SourceContent::Empty } else { SourceContent::ReadOnly };
-        let archive = self.required_source(source, &source.mount.source, content)?.archive.clone()?;
+        let packed = self.required_source(source, &source.mount.source, content)?;
+        if let Some(kept) = &packed.omission {
+            let names =
+                format::abridged(kept.paths.iter().map(|path| self.facts.names.relative(path)).collect());
+            let text = format!(
+                "keeping the deployed {}, which Git ignores and this checkout lacks",
+                names.join(", ")
+            );
+            self.warn(source, &format::escape::line(&text));
+        }
+        let archive = packed.archive.clone()?;
         self.use_archive(&archive, &source.mount.source);
         Some(Mount {
             kind: "image".into(),
@@ -326,7 +336,7 @@ fn differences(source: &Path, old: &[ProjectFile], new: &[ProjectFile]) -> BTree
     let mut changes = BTreeMap::new();
     for file in new {
         let earlier = old.remove(&path_of(file));
-        if earlier != Some(file) {
+        if earlier.is_none_or(|it| ProjectFile { origin: file.origin.clone(), ..it.clone() } != *file) {
             changes.insert(path_of(file), earlier.map_or(FileAction::Add, |_| FileAction::Update));
         }
     }

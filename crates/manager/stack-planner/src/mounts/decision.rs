@@ -184,7 +184,7 @@ fn new_location(facts: &Facts, source: &Source) -> Decision {
     }
 }
 
-/// If so, a missing source fails the deployment instead of replacing them with an empty directory.
+/// If so, no empty directory replaces them: a missing source keeps the ignored ones, or fails the deployment.
 pub(super) fn has_uploaded_files(facts: &Facts, source: &Source) -> bool {
     let Some(Running::Uploaded(old)) = facts.running(source) else { return false };
     project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())

@@ -1,5 +1,7 @@
 //! Fake images.
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
 use builder::Platform;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
@@ -84,6 +86,14 @@ impl Images for FakeEngine {
     }
 
     async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError> {
+        Err(ApiError::not_found(archive.to_string()))
+    }
+
+    async fn locate_project_files(
+        &self,
+        archive: &ProjectArchive,
+        _files: Vec<json::ProjectFile>,
+    ) -> Result<Vec<PathBuf>, ApiError> {
         Err(ApiError::not_found(archive.to_string()))
     }
 
