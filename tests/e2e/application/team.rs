@@ -350,15 +350,11 @@ impl<'a> Team<'a> {
         // Without Git, nothing shows that two directories are the same project.
         let is_other_project = !has_git && before.version.origin != model.checkout;
         let removes_service = step.edits().iter().any(|edit| edit.removes_service());
-        let mut flags = String::new();
         if removes_service && (types_flags || is_other_project) {
-            flags.push_str(" --prune");
+            " --prune".to_owned()
+        } else {
+            String::new()
         }
-        // Nothing shows that the untracked file of another checkout is meant for production.
-        if model.project.variables == Variables::Cluster && step.edits().contains(&Edit::Secret) {
-            flags.push_str(" --accept-risk file-conflict");
-        }
-        flags
     }
 
     fn file_flags(&self) -> String {

@@ -97,7 +97,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     }
     let definitions = definitions(&namespace, &networks);
     let with_build = service_nodes.values().map(|it| &it.node).filter(|node| node.get("build").is_some());
-    let value_files = value_files(project, &namespace, &secrets);
+    let secret_files = secret_files(project, &namespace, &secrets);
     Ok(Stack {
         name: name.to_owned(),
         networks,
@@ -117,27 +117,20 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),
         variables: unset_variables::facts(project, service_nodes, &namespace),
-        value_files,
+        secret_files,
         missing_secrets,
     })
 }
 
-/// See [`Stack::value_files`].
-fn value_files(
-    project: &Project,
-    namespace: &Namespace<'_>,
-    used: &[Secret],
-) -> BTreeMap<PathBuf, Vec<(ObjectKind, String)>> {
-    let mut files: BTreeMap<PathBuf, Vec<_>> = BTreeMap::new();
-    for (path, key) in &project.env_files.of_services {
-        files.entry(path.clone()).or_default().push((ObjectKind::Service, namespace.scoped(key)));
-    }
+/// See [`Stack::secret_files`].
+fn secret_files(project: &Project, namespace: &Namespace<'_>, used: &[Secret]) -> BTreeMap<String, PathBuf> {
+    let mut files = BTreeMap::new();
     for (key, entry) in project.node.get("secrets").and_then(Node::fields).into_iter().flatten() {
         let name = namespace.name_of("secrets", key);
         if let Some(path) = entry.node.get("file").and_then(Node::as_text)
             && used.iter().any(|secret| secret.name == name && secret.content.is_some())
         {
-            files.entry(path.into()).or_default().push((ObjectKind::Secret, name));
+            files.insert(name, path.into());
         }
     }
     files

@@ -390,9 +390,9 @@ impl<'a> Loader<'a> {
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
-                if name != self.project_env_file {
-                    self.env_files.of_services.insert((name.to_owned(), key.clone()));
-                } else if !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE) {
+                if name == self.project_env_file
+                    && !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE)
+                {
                     self.env_files.services_without_project_file.insert(key.clone());
                 }
             }

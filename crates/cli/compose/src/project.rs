@@ -57,8 +57,6 @@ pub(crate) struct EnvFiles {
     pub names: BTreeSet<String>,
     /// The keys of the services whose `env_file` names the project's `.env`, if that is missing or empty.
     pub services_without_project_file: BTreeSet<String>,
-    /// The other files of `env_file`, each with the key of its service.
-    pub of_services: BTreeSet<(std::path::PathBuf, String)>,
 }
 
 impl Project {

@@ -51,8 +51,8 @@ pub struct Stack {
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: BTreeSet<(String, String)>,
     pub variables: VariableFacts,
-    /// The files of secrets and of `env_file`, except for `.env`, each with the kind and name of the objects that read it.
-    pub value_files: BTreeMap<PathBuf, Vec<(ObjectKind, String)>>,
+    /// The files of the secrets that are in use, by the names of these.
+    pub secret_files: BTreeMap<String, PathBuf>,
     /// The secrets whose files are missing, and whose data is therefore empty, each with the error of reading it.
     pub missing_secrets: BTreeMap<String, String>,
 }

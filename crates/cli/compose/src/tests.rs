@@ -562,7 +562,7 @@ fn written_project_round_trips() {
     let objects = |text: &str| Stack {
         definitions: Default::default(),
         project_mounts: Default::default(),
-        value_files: Default::default(),
+        secret_files: Default::default(),
         ..stack(&[("compose.yaml", text), ("key.txt", "k")]).unwrap()
     };
     assert_eq!(objects(&first.to_yaml()), objects(RICH));

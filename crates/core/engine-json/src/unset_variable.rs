@@ -1,8 +1,10 @@
 //! The variables that the files of a stack have lacked; an extension to Docker's API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+
+use crate::Time;
 
 /// Where the files of a [`crate::StackRequest`] had their variables from, and which had no value.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -13,23 +15,8 @@ pub struct VariableFacts {
     /// The files of `--env-file` in their order, by their paths in the project.
     pub named_env_files: Vec<String>,
     pub unset: Vec<UnsetVariable>,
-    pub untracked_files: Vec<UntrackedFile>,
-    /// Identifies the copy of the project.
-    pub directory: String,
-}
-
-/// The file of a secret, or an `env_file` other than `.env`, that Git does not track.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct UntrackedFile {
-    /// Relative to the first compose file.
-    pub path: String,
-    /// The digest of its content.
-    pub digest: String,
-    /// The names of the secrets that have its content.
-    pub secrets: BTreeSet<String>,
-    /// The names of the services that have its variables.
-    pub services: BTreeSet<String>,
+    /// The modification times of the secret files that Git does not track, by the names of the secrets.
+    pub untracked_secrets: BTreeMap<String, Time>,
 }
 
 /// A setting of a service that depends on a variable without a value.

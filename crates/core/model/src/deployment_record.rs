@@ -50,18 +50,6 @@ pub struct StackInput {
     pub host_files: Vec<u64>,
     /// The files of `--env-file` in their order, by their paths in the project. Later deployments read them too.
     pub named_env_files: Vec<String>,
-    pub untracked_files: Vec<SuppliedFile>,
-}
-
-/// The file of a secret, or of an `env_file`, that Git does not track.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SuppliedFile {
-    /// The name of the secret, or the path of the env file.
-    pub name: String,
-    /// The digest of its content.
-    pub digest: String,
-    /// Identifies the copy of the project that was the first to deploy that content.
-    pub directory: String,
 }
 
 impl StackInput {
@@ -71,8 +59,7 @@ impl StackInput {
     pub const DIGESTS_MAX: usize = 2048;
 
     fn bytes(&self) -> usize {
-        let files = self.untracked_files.iter().flat_map(|file| [&file.name, &file.digest, &file.directory]);
-        let texts = self.services.iter().chain(&self.env_files).chain(&self.named_env_files).chain(files);
+        let texts = self.services.iter().chain(&self.env_files).chain(&self.named_env_files);
         let names: usize = texts.map(|text| text.len() + 1).sum();
         names + size_of::<u64>() * (self.unset_variables.len() + self.notes.len() + self.host_files.len())
     }

@@ -35,20 +35,20 @@ impl View {
             .collect()
     }
 
-    /// Returns the volumes to which an unproven update brings files, and whether the user has accepted conflicts there.
+    /// Returns the project volumes to which an unproven update brings files, and whether the user has accepted conflicts there.
     ///
     /// Other deliveries return to files that have worked, as after a rollback or a restore, so that no conflict stops them.
     pub fn accepted_conflicts(&self) -> BTreeMap<&str, bool> {
         let (sources, mut volumes) = (self.project_sources(self.services()), BTreeMap::<&str, bool>::new());
         for service in self.services() {
-            let may_write = |mount: &Mount| !mount.read_only || belongs_to_stack(mount, &service.spec);
-            let mut mounts =
-                service.spec.mounts().filter(|it| it.receives_files() && may_write(it)).peekable();
+            let mut mounts = project_mounts(&service.spec)
+                .filter(|(mount, _)| belongs_to_stack(mount, &service.spec))
+                .peekable();
             let Some(latest) = mounts.peek().and_then(|_| self.latest_revision(service.id)) else { continue };
             let is_accepted = self.accepts_conflicts(latest);
-            for mount in mounts {
-                let source = sources.get(mount.source.as_str()).copied();
-                if is_accepted || self.is_unproven(latest, mount.project_source(), source) {
+            for (mount, source) in mounts {
+                let is_assigned = sources.get(mount.source.as_str()) == Some(&source);
+                if is_accepted || (is_assigned && self.is_unproven(latest, source)) {
                     *volumes.entry(mount.source.as_str()).or_default() |= is_accepted;
                 }
             }
@@ -56,14 +56,13 @@ impl View {
         volumes
     }
 
-    /// Returns `true` if a revision has yet to succeed with the files that it brings: `own`, or else those of its image.
-    fn is_unproven(&self, latest: &Revision, own: Option<&str>, assigned: Option<&str>) -> bool {
+    /// Returns `true` if a revision has yet to succeed with the archive that it brings.
+    fn is_unproven(&self, latest: &Revision, source: &str) -> bool {
         let good =
             self.revisions_of_service(latest.id.service).rfind(|it| it.state == RevisionState::Succeeded);
-        let is_new = |source: &str| good.is_none_or(|good| !has_source(&good.spec, source));
         matches!(latest.action, RevisionAction::Create | RevisionAction::Update)
             && latest.state != RevisionState::Succeeded
-            && own.is_none_or(|own| Some(own) == assigned && is_new(own))
+            && good.is_none_or(|good| !has_source(&good.spec, source))
     }
 
     /// A release that only repeats a delivery has no revision of its own.

@@ -85,7 +85,7 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
-        Variables: {type: object, description: 'The `EnvFiles` that had variables, and the `Unset` ones, each with its `Service`, `Field`, `Name`, `Effect` and `Location`. `NamedEnvFiles` are those of `--env-file`. Each of the `UntrackedFiles` has its `Path` and `Digest`, and the `Secrets` and `Services` that read it; `Directory` identifies the copy of the project.'}
+        Variables: {type: object, description: 'The `EnvFiles` that had variables, and the `Unset` ones, each with its `Service`, `Field`, `Name`, `Effect` and `Location`. `NamedEnvFiles` are those of `--env-file`. `UntrackedSecrets` has the modification time of each secret file that Git does not track, by the name of the secret.'}
         MissingSecrets: {type: object, additionalProperties: {type: string}, description: 'The secrets that keep their stored value, each with the error to report if there is none.'}
         Warnings: {type: array, items: {type: string}, description: The lines that the client prints about the files.}
         OmittedFiles: {type: object, description: 'The services of each compose file that the plan asks for; null if the checkout lacks the file.'}

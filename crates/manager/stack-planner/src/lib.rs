@@ -31,7 +31,6 @@ mod summary;
 mod tests;
 mod trial;
 mod unset_variables;
-mod untracked_files;
 mod unused_objects;
 
 pub use commit::CommitError;

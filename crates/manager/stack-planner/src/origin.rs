@@ -106,7 +106,6 @@ impl Planner<'_> {
             notes,
             host_files: host_files.iter().copied().take(StackInput::DIGESTS_MAX).collect(),
             named_env_files: self.named_env_files(),
-            untracked_files: self.supplied_files(),
         };
         DeploymentRecord {
             origins: Vec::from_iter(self.origin()),

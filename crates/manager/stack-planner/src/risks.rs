@@ -37,7 +37,7 @@ impl Planner<'_> {
             let mut findings = self.unset_variable_risks(change);
             if !change.differences.is_empty() {
                 findings.extend(self.omitted_file_risk(&change.spec.name));
-                findings.extend(self.untracked_file_risks(change));
+                findings.extend(self.outdated_secret_risks(change));
             }
             findings.retain(|finding| !Risk::accepted_in(&change.spec.labels).contains(&finding.risk));
             found.extend(findings.into_iter().map(|finding| (&change.spec.name, finding)));

@@ -130,7 +130,7 @@ fn is_within(field: &str, parent: &str) -> bool {
     field.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-pub(crate) fn environment(spec: &ServiceSpec) -> BTreeMap<&str, &str> {
+fn environment(spec: &ServiceSpec) -> BTreeMap<&str, &str> {
     let variables = spec.task_template.container_spec.iter().flat_map(|container| &container.env);
     variables.filter_map(|variable| variable.split_once('=')).collect()
 }

@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Subcommand;
 use client::{Context, Error, Route, percent_encode};
-use compose::{ObjectKind, Stack};
-use engine_json::{GitStatus, StackEnv, StackEnvUpdate, UntrackedFile};
+use compose::Stack;
+use engine_json::{GitStatus, StackEnv, StackEnvUpdate};
 use format::{Listing, escape};
-use image_reference::Digest;
 use model::StackVariables;
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
@@ -18,7 +17,6 @@ use tokio::io::AsyncReadExt as _;
 use super::files::STDIN;
 use super::git::FileStatuses;
 use super::planning::check_manager;
-use super::sources::identity;
 
 /// Commands for the variables that replace the `.env` of a stack.
 #[derive(Debug, Subcommand)]
@@ -141,23 +139,14 @@ pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
     Ok(())
 }
 
-/// Adds the secret files and env files that other checkouts may have with another content.
-pub(super) async fn describe_untracked_files(stack: &mut Stack) -> Result<()> {
-    let dir = &stack.project_mounts.dir;
-    stack.variables.directory = identity(dir).unwrap_or_default();
-    for (path, readers) in stack.value_files.iter().filter(|(path, _)| path.is_file()) {
-        if FileStatuses::read(path).await?.of("") == GitStatus::Tracked {
-            continue;
+/// Adds the modification times of the secret files that other checkouts may have with another content.
+pub(super) async fn describe_untracked_secrets(stack: &mut Stack) -> Result<()> {
+    for (name, path) in stack.secret_files.iter().filter(|(_, path)| path.is_file()) {
+        if FileStatuses::read(path).await?.of("") != GitStatus::Tracked {
+            let modified = path.metadata().and_then(|metadata| metadata.modified());
+            let modified = modified.with_context(|| format!("read {}", path.display()))?;
+            stack.variables.untracked_secrets.insert(name.clone(), modified.into());
         }
-        let content = std::fs::read(path).with_context(|| format!("read {}", path.display()))?;
-        let names =
-            |kind: ObjectKind| readers.iter().filter(|it| it.0 == kind).map(|it| it.1.clone()).collect();
-        stack.variables.untracked_files.push(UntrackedFile {
-            path: path.strip_prefix(dir).unwrap_or(path).display().to_string(),
-            digest: Digest::of(&content).short(),
-            secrets: names(ObjectKind::Secret),
-            services: names(ObjectKind::Service),
-        });
     }
     Ok(())
 }

@@ -140,7 +140,7 @@ impl ComposeFileOptions {
         let project = self.project(context, &request, &host)?;
         let mut stack = convert(context, &project, &name, &host)?;
         env::omit_local_file(&mut stack).await?;
-        env::describe_untracked_files(&mut stack).await?;
+        env::describe_untracked_secrets(&mut stack).await?;
         stack.variables.named_env_files = origin::named_env_files(&request).await?;
         let origin = origin::describe(&request, &stack).await?;
         Ok((stack, origin))

@@ -327,7 +327,7 @@ impl Archives {
 }
 
 /// Returns a text that differs for each other copy of a directory, also on another computer with the same name and path.
-pub(super) fn identity(dir: &Path) -> Option<String> {
+fn identity(dir: &Path) -> Option<String> {
     let metadata = dir.metadata().ok()?;
     let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     let text = format!("{} {} {}", metadata.ino(), created.unwrap_or_default().as_nanos(), dir.display());

@@ -90,7 +90,7 @@ async fn deployment_sends_the_files_and_prints_what_the_manager_has_done() {
     assert_eq!(outcome.err, "a warning\na change\na note\n");
     let [(CREATE, body)] = write_requests(&outcome)[..] else { panic!("{:?}", outcome.requests) };
     assert_eq!(body["Secrets"][0]["Spec"]["Data"], "bmV3");
-    assert_eq!(body["Variables"]["UntrackedFiles"][0]["Secrets"], json!(["shop_key"]));
+    assert!(body["Variables"]["UntrackedSecrets"]["shop_key"].is_string());
     assert!(body["Definitions"]["secret shop_key"].as_str().unwrap().ends_with("compose.yaml:2:11"));
 }
 
@@ -112,10 +112,8 @@ async fn deployment_uses_the_stored_variables_or_fails() {
 #[tokio::test]
 async fn env_file_is_that_of_the_last_deployment_unless_variables_are_stored() {
     let dir = tempfile::tempdir().unwrap();
-    let file = "services: {web: {image: nginx, environment: ['A=${SHOP_MODE:-unset}'], env_file: web.env}}";
-    for (name, text) in
-        [("compose.yaml", file), (".env", "SHOP_MODE=dev"), ("prod.env", "SHOP_MODE=prod"), ("web.env", "")]
-    {
+    let file = "services: {web: {image: nginx, environment: ['A=${SHOP_MODE:-unset}']}}";
+    for (name, text) in [("compose.yaml", file), (".env", "SHOP_MODE=dev"), ("prod.env", "SHOP_MODE=prod")] {
         std::fs::write(dir.path().join(name), text).unwrap();
     }
     let line = DETACHED.replace("FILE", &dir.path().join("compose.yaml").to_string_lossy());
@@ -137,7 +135,6 @@ async fn env_file_is_that_of_the_last_deployment_unless_variables_are_stored() {
         let container = &body["Release"]["Services"][0]["Spec"]["TaskTemplate"]["ContainerSpec"];
         assert_eq!(container["Env"], json!([expected]));
         assert_eq!(body["Variables"]["NamedEnvFiles"], named);
-        assert_eq!(body["Variables"]["UntrackedFiles"][0]["Services"], json!(["shop_web"]));
     }
 }
 

@@ -180,7 +180,7 @@ impl<'a> Collector<'a> {
     }
 
     fn add_project_volumes(&mut self, spec: &'a ServiceSpec) {
-        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.receives_files());
+        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.project_source().is_some());
         self.changed_volumes.extend(mounts.map(|mount| mount.source.as_str()));
     }
 

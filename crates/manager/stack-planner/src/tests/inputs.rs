@@ -1,7 +1,7 @@
 //! Deployments from checkouts that lack a file or a variable, and the notes that deployments repeat.
 
-use engine_json::{ProjectOrigin, StackEnvUpdate, StackRequest, UnsetEffect, UnsetVariable, UntrackedFile};
-use model::StackInput;
+use engine_json::{ProjectOrigin, StackEnvUpdate, StackRequest, Time, UnsetEffect, UnsetVariable};
+use model::{StackInput, Timestamp};
 use serde_json::json;
 use test_manager::TestManager;
 
@@ -129,53 +129,35 @@ async fn secret_without_its_file_keeps_the_value_that_runs() {
     assert!(kept.warnings[0].contains("secret shop_key keeps its stored value"), "{kept:?}");
 }
 
-/// Parses `DIRECTORY:CONTENT` of the untracked file of a secret, or else of an `env_file`. Without content, it is missing.
-fn with_untracked_file(notation: &str, is_secret: bool) -> StackRequest {
-    let (directory, content) = notation.split_once(':').unwrap();
-    let mut file = UntrackedFile { path: "key".into(), digest: content.into(), ..UntrackedFile::default() };
-    let mut request = if is_secret {
-        file.secrets.insert("shop_key".into());
-        with_secret(with_variables("A=1"), content)
-    } else {
-        file.services.insert("shop_web".into());
-        with_variables(&format!("A={content}"))
-    };
-    request.variables.directory = directory.into();
-    if content.is_empty() {
-        request.missing_secrets.insert("shop_key".into(), "cannot read key".into());
-    } else {
-        request.variables.untracked_files.push(file);
-    }
-    request
-}
-
 #[tokio::test]
-async fn untracked_file_changes_only_from_its_directory_if_variables_are_stored() {
-    for (earlier, last, is_secret, has_variables, is_refused) in [
-        ("server:1", "laptop:2", true, true, true),
-        ("server:1", "laptop:2", true, false, false),
-        ("server:1", "laptop:1", true, true, false),
-        ("server:1 ci:", "server:2", true, true, false),
-        ("server:1 ci:", "laptop:2", true, true, true),
-        ("server:1 laptop:1", "laptop:2", true, true, true),
-        ("server:1 laptop:2", "laptop:3", true, true, false),
-        ("server:1", "laptop:2", false, true, true),
-        ("server:1", "laptop:2", false, false, false),
-        ("server:1 laptop:1", "server:2", false, true, false),
+async fn untracked_secret_file_does_not_replace_a_newer_value_if_variables_are_stored() {
+    const SECOND: i64 = 1_000_000_000;
+    const CREATED: i64 = 10 * SECOND;
+    // A file that Git tracks has no time.
+    for (content, modified, has_variables, is_accepted, is_refused) in [
+        ("other", Some(CREATED - SECOND), true, false, true),
+        ("other", Some(CREATED - SECOND), true, true, false),
+        ("other", Some(CREATED - SECOND), false, false, false),
+        ("other", Some(CREATED + SECOND), true, false, false),
+        ("other", None, true, false, false),
+        ("running", Some(CREATED - SECOND), true, false, false),
     ] {
-        let manager = TestManager::new().await;
+        let manager = TestManager::with_clock(|| Timestamp(CREATED)).await;
         if has_variables {
             let update =
                 StackEnvUpdate { set: [("B".into(), "1".into())].into(), ..StackEnvUpdate::default() };
             manager.control.update_stack_variables("shop", &update).await.unwrap();
         }
-        for notation in earlier.split(' ') {
-            deploy(&manager, &accepting("file-conflict", with_untracked_file(notation, is_secret))).await;
-        }
+        deploy(&manager, &with_secret(with_variables("A=1"), "running")).await;
+        let mut request = with_secret(with_variables("A=2"), content);
+        let file = modified.map(|time| ("shop_key".to_owned(), Time::from_nanoseconds(time)));
+        request.variables.untracked_secrets.extend(file);
+        request.accept_risks.extend(is_accepted.then(|| "file-conflict".to_owned()));
 
-        let text = refusal(&manager, &with_untracked_file(last, is_secret)).await;
+        let text = refusal(&manager, &request).await;
 
-        assert_eq!(text.contains("risk file-conflict: key, which"), is_refused, "{earlier}; {last}: {text}");
+        let expected = "risk file-conflict: the untracked file of secret shop_key is older";
+        assert_eq!(text.contains(expected), is_refused, "{content} {modified:?}: {text}");
         assert_eq!(text.is_empty(), !is_refused, "{text}");
     }
 }
