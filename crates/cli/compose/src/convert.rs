@@ -41,7 +41,7 @@ pub(crate) use container::limits_of;
 pub(crate) use device::device_text;
 pub(crate) use endpoint::ports_of;
 pub(crate) use names::object_name;
-pub(crate) use network::virtual_ip_text;
+pub(crate) use network::{NODE_NETWORKS, virtual_ip_text};
 pub(crate) use secret::default_uid;
 
 /// The protocol of a published port that does not specify it.

@@ -215,6 +215,7 @@ fn normalize_fields(
     base_dir: &BaseDirectory<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Node {
+    let has_path_source = is_bind_of_path(&node);
     let Value::Map(map) = node.value else { return node };
     let mut known_fields = Map::new();
     for (name, Entry { at, node }) in map {
@@ -231,7 +232,11 @@ fn normalize_fields(
                 .errors
                 .push(at.problem(format!("`{}` is set in two forms: remove one of them", key.name)));
         } else {
-            let node = normalize(node, key.syntax, base_dir, diagnostics);
+            let syntax = match key.syntax {
+                ValueSyntax::PathOrName if has_path_source => ValueSyntax::Path,
+                other => other,
+            };
+            let node = normalize(node, syntax, base_dir, diagnostics);
             if name != key.name {
                 diagnostics.prefixed_keys.insert(at.clone(), name);
             }
@@ -239,6 +244,14 @@ fn normalize_fields(
         }
     }
     Node { value: Value::Map(known_fields), ..node }
+}
+
+/// Returns `true` for a bind mount whose source is a path even without a leading dot. A variable that is kept, a template
+/// or a drive of Windows may stand for an absolute path.
+fn is_bind_of_path(mount: &Node) -> bool {
+    let source = mount.text_of("source");
+    let may_be_absolute = source.starts_with(['$', '{']) || source.contains([':', '\\']);
+    mount.text_of("type") == "bind" && !source.is_empty() && !may_be_absolute
 }
 
 /// Returns `true` for a key that restricts who has access, or when a service runs. Its last value may have been

@@ -563,6 +563,7 @@ fn written_project_round_trips() {
         definitions: Default::default(),
         project_mounts: Default::default(),
         secret_files: Default::default(),
+        variables: Default::default(),
         ..stack(&[("compose.yaml", text), ("key.txt", "k")]).unwrap()
     };
     assert_eq!(objects(&first.to_yaml()), objects(RICH));

@@ -259,8 +259,17 @@ fn host_path_of_the_project_is_not_expected_on_all_nodes() {
 }
 
 #[test]
+fn omitted_alias_of_a_service_survives_an_export() {
+    let file = "services: {web: {image: x, networks: {default: {use_service_name_alias: false}}}}";
+
+    let exported = Cluster::deploy(file).round_trip();
+
+    assert!(exported.contains("use_service_name_alias: false"), "{exported}");
+}
+
+#[test]
 fn fixture_has_every_key_that_reaches_the_cluster() {
-    let of_the_client = [
+    let exempt = [
         "version",
         "include",
         "build",
@@ -274,6 +283,10 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         "required",
         "x-ship",
         "file",
+        // These become the labels of a schedule.
+        "triggers",
+        // The fixture must also suit Docker, which lacks this key.
+        "use_service_name_alias",
     ];
     // Another test takes these from the catalogue.
     let is_label = |key| {
@@ -282,19 +295,16 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
     };
     let documentation = compose::documentation();
 
-    let tables = documentation.split("### ").filter(|table| {
-        !of_the_client.iter().any(|key| table.lines().next().unwrap_or_default().contains(key))
-    });
+    let tables = documentation
+        .split("### ")
+        .filter(|table| !exempt.iter().any(|key| table.lines().next().unwrap_or_default().contains(key)));
     let rows = tables.flat_map(str::lines).filter(|row| row.contains("| supported |"));
     let keys: Vec<&str> =
         rows.map(|row| row.split('`').nth(1).unwrap().trim_start_matches("x-drover-")).collect();
 
     assert!(keys.len() > 150, "{keys:?}");
     for key in keys {
-        assert!(
-            EVERY_KEY.contains(&format!("{key}:")) || of_the_client.contains(&key) || is_label(key),
-            "{key}"
-        );
+        assert!(EVERY_KEY.contains(&format!("{key}:")) || exempt.contains(&key) || is_label(key), "{key}");
     }
 }
 
@@ -347,7 +357,6 @@ fn what_a_file_cannot_express_is_named() {
     for (path, value, expected) in [
         ("C/Privileges/Seccomp", json!({"Mode": "custom", "Profile": "e30="}), "Privileges.Seccomp"),
         ("Mode", json!({"ReplicatedJob": {"TotalCompletions": 5}}), "ReplicatedJob.MaxConcurrent"),
-        ("TaskTemplate/Networks", json!([{"Target": "proxy"}]), "Networks[proxy].Aliases"),
         ("TaskTemplate/Networks", json!([]), "TaskTemplate.Networks"),
         ("C/Env", json!(["A=1", "A=2"]), "ContainerSpec.Env"),
         ("C/Env", json!(["A\nb: c"]), "has no value"),

@@ -14,7 +14,7 @@ use crate::yaml::{Entry, Map, Node};
 /// The network of services that do not list any.
 const DEFAULT: &str = "default";
 /// Networks that exist on every node.
-pub(super) const NODE_NETWORKS: [&str; 2] = ["host", "none"];
+pub(crate) const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 
 /// Returns the network attachments of a service, sorted by name.
 pub(super) fn attachments(

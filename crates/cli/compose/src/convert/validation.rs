@@ -143,7 +143,7 @@ mod tests {
             ("deploy:\n  schedule: '' #", "is empty"),
             ("deploy:\n  mode: global-job\n  update_config: {} #", "not allowed for jobs"),
             ("ports:\n- 80:80/sctp #\n- 81:81", "sctp cannot be published"),
-            ("volumes:\n- /a\n- {type: bind, source: a, target: /b} #", "must be absolute"),
+            ("volumes:\n- /a\n- {type: bind, source: 'C:/a', target: /b} #", "must be absolute"),
             ("tmpfs: /a\nvolumes:\n- /b\n- /a #", "duplicate mount point"),
             ("healthcheck:\n  interval: 1us #\n  timeout: 1s", "less than 1ms"),
             ("networks:\n  default:\n    aliases:\n    - a b #\n    - c", "invalid alias"),

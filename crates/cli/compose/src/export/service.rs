@@ -194,6 +194,11 @@ fn networks(service: &str, attachments: &Value, definitions: &mut Definitions<'_
             items(&attachment["Aliases"]).iter().filter(|alias| *alias != service).cloned().collect(),
         );
         set(settings, "driver_opts", attachment["DriverOpts"].clone());
+        let has_name = items(&attachment["Aliases"]).iter().any(|alias| alias == service);
+        let is_of_node = crate::convert::NODE_NETWORKS.contains(&text(&attachment["Target"]));
+        if !has_name && !is_of_node && definitions.dialect == Dialect::Drover {
+            settings["use_service_name_alias"] = false.into();
+        }
     }
     unless(&networks, json!({"default": null}))
 }
