@@ -510,17 +510,9 @@ catalogue! {
     DATA_PATH_ENCRYPTION_PORT = cluster_setting!("drover.data_path.encryption_port", "--data-path-encryption-port", V4,
         Type::Port, "4790",
         "the UDP port of the tunnel, by default the data path port + 1; an update without the label keeps it");
-    VERSION_OF = Label {
-        name: "drover.stack.version-of",
-        object: Object::Secret,
-        value: Type::Text("a name"),
-        since: FormatVersion::V1,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "shop_key",
-        summary: "on a secret or config of a stack: the name of its first version",
-    };
+    VERSION_OF = set_by_drover!("drover.stack.version-of", Secret, V1,
+        Type::Text("a name"), "shop_key",
+        "on a secret or config of a stack: the name of its first version");
     VOLUME_ACCESS = Label {
         name: "drover.access",
         object: Object::Volume,
@@ -532,72 +524,24 @@ catalogue! {
         example: "exclusive",
         summary: "declares the volume [shared or exclusive](../deploy/storage.md#shared-and-exclusive-volumes)",
     };
-    PROJECT_SOURCE = Label {
-        name: "drover.project.source",
-        object: Object::Volume,
-        value: Type::Text("the name of a project archive, or `empty`"),
-        since: FormatVersion::V5,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "empty",
-        summary: "on a [project volume](../deploy/storage.md#project-volumes): the archive with its files",
-    };
-    PROJECT_ADOPTED = Label {
-        name: "drover.project.adopted",
-        object: Object::Volume,
-        value: Type::Text("seconds since 1970"),
-        since: FormatVersion::V7,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "1700000000",
-        summary: "on a project volume: the time at which it has [adopted the data of its node](../start/from-compose.md)",
-    };
-    IMAGE_SOURCE = Label {
-        name: "drover.image.source",
-        object: Object::Volume,
-        value: Type::Text("`build`, or the image that was last delivered"),
-        since: FormatVersion::V7,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "build",
-        summary: "on a volume that [follows a built image](../deploy/storage.md#files-of-built-images)",
-    };
-    IMPORT_ID = Label {
-        name: "drover.import.id",
-        object: Object::Imported,
-        value: Type::Text("an id"),
-        since: FormatVersion::V4,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "ID",
-        summary: "on an imported object: its id in Docker Swarm",
-    };
-    IMPORT_STATE = Label {
-        name: "drover.import.state",
-        object: Object::Imported,
-        value: Type::Text("JSON"),
-        since: FormatVersion::V4,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "{}",
-        summary: "on an object of either cluster: what `swarm import` needs to continue or revert a switch",
-    };
-    NODE = Label {
-        name: "drover.node",
-        object: Object::ListItem,
-        value: Type::Text("a name"),
-        since: FormatVersion::V2,
-        change: Change::SetByDrover,
-        flag: None,
-        compose_key: None,
-        example: "w1",
-        summary: "on an object in a list of the whole cluster: its node",
-    };
+    PROJECT_SOURCE = set_by_drover!("drover.project.source", Volume, V5,
+        Type::Text("the name of a project archive, or `empty`"), "empty",
+        "on a [project volume](../deploy/storage.md#project-volumes): the archive with its files");
+    PROJECT_ADOPTED = set_by_drover!("drover.project.adopted", Volume, V7,
+        Type::Text("seconds since 1970"), "1700000000",
+        "on a project volume: the time at which it has [adopted the data of its node](../start/from-compose.md)");
+    IMAGE_SOURCE = set_by_drover!("drover.image.source", Volume, V7,
+        Type::Text("`build`, or the image that was last delivered"), "build",
+        "on a volume that [follows a built image](../deploy/storage.md#files-of-built-images)");
+    IMPORT_ID = set_by_drover!("drover.import.id", Imported, V4,
+        Type::Text("an id"), "ID",
+        "on an imported object: its id in Docker Swarm");
+    IMPORT_STATE = set_by_drover!("drover.import.state", Imported, V4,
+        Type::Text("JSON"), "{}",
+        "on an object of either cluster: what `swarm import` needs to continue or revert a switch");
+    NODE = set_by_drover!("drover.node", ListItem, V2,
+        Type::Text("a name"), "w1",
+        "on an object in a list of the whole cluster: its node");
     BUILDER = Label {
         name: "drover.builder",
         object: Object::Node,

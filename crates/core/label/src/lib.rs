@@ -83,6 +83,23 @@ macro_rules! cluster_setting {
     };
 }
 
+/// Defines a label that only Drover sets.
+macro_rules! set_by_drover {
+    ($name:literal, $object:ident, $since:ident, $value:expr, $example:literal, $summary:literal) => {
+        Label {
+            name: $name,
+            object: Object::$object,
+            value: $value,
+            since: FormatVersion::$since,
+            change: Change::SetByDrover,
+            flag: None,
+            compose_key: None,
+            example: $example,
+            summary: $summary,
+        }
+    };
+}
+
 mod catalogue;
 mod name;
 pub mod value;
