@@ -10,6 +10,16 @@ pub fn project_source_in(labels: &Labels) -> Option<&str> {
     label::PROJECT_SOURCE.text_in(labels)
 }
 
+/// Returns what a volume with these labels has last got its files from, if it follows a built image.
+pub fn image_source_in(labels: &Labels) -> Option<&str> {
+    label::IMAGE_SOURCE.text_in(labels)
+}
+
+/// Returns the time at which a volume with these labels has adopted the data of its node, in seconds since 1970.
+pub fn adoption_time_in(labels: &Labels) -> Option<i64> {
+    label::PROJECT_ADOPTED.text_in(labels)?.parse().ok()
+}
+
 /// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
@@ -145,7 +155,7 @@ impl Mount {
 
     /// Returns `true` for a volume to which releases deliver the files of the project, or those of a built image.
     pub fn receives_files(&self) -> bool {
-        let follows_image = |volume: &VolumeOptions| label::IMAGE_SOURCE.text_in(&volume.labels).is_some();
+        let follows_image = |volume: &VolumeOptions| image_source_in(&volume.labels).is_some();
         self.project_source().is_some()
             || self.is_local_volume() && self.named_volume().is_some_and(follows_image)
     }

@@ -36,7 +36,7 @@ fn add_labels(spec: &mut ServiceSpec, current: Option<&ServiceSpec>, is_built: b
 }
 
 fn has_label(mount: &Mount) -> bool {
-    mount.volume_options.as_ref().is_some_and(|it| label::IMAGE_SOURCE.text_in(&it.labels).is_some())
+    mount.volume_options.as_ref().is_some_and(|it| model::image_source_in(&it.labels).is_some())
 }
 
 /// Returns `true` for a writable local volume that begins with the files of the image.

@@ -38,8 +38,7 @@ impl Planner<'_> {
     }
 
     fn archive_of(&self, mount: &Mount) -> Option<String> {
-        let of_volume =
-            mount.volume_options.as_ref().and_then(|it| it.labels.get(label::PROJECT_SOURCE.name));
+        let of_volume = mount.volume_options.as_ref().and_then(|it| model::project_source_in(&it.labels));
         let archive = ProjectArchive::parse(of_volume.unwrap_or(&mount.source))?;
         archive.belongs_to(self.stack).then(|| archive.to_string())
     }

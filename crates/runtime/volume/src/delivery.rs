@@ -85,7 +85,7 @@ impl Volumes {
         files: &[ProjectFile],
     ) -> Result<Listing, Error> {
         let volume = self.get(name)?;
-        let adopted_at = label::PROJECT_ADOPTED.text_in(&volume.labels).and_then(|text| text.parse().ok());
+        let adopted_at = model::adoption_time_in(&volume.labels);
         Listing::read_adopted(&volume.mount_point, last, files, adopted_at)
             .map_err(Error::content("read", name))
     }

@@ -64,7 +64,7 @@ impl Engine {
     /// Returns the image of the newest user that a volume follows, unless the volume has its files. Blocks.
     fn due_image(&self, name: &str, mut users: Vec<Record>) -> Option<DueImage> {
         let volume = self.volumes().get(name).ok().filter(|volume| volume.options.is_empty())?;
-        let last = label::IMAGE_SOURCE.text_in(&volume.labels).unwrap_or_default();
+        let last = model::image_source_in(&volume.labels).unwrap_or_default();
         users.sort_by_key(|record| record.created);
         let (record, mount, repository) = users.iter().rev().find_map(|record| {
             let mount = record.mounts.iter().find(|it| is_populated(it) && it.volume_name() == Some(name))?;
@@ -109,5 +109,5 @@ fn is_populated(mount: &Mount) -> bool {
 
 fn is_built(mount: &Mount) -> bool {
     let MountSource::Volume { create_options, .. } = &mount.source else { return false };
-    label::IMAGE_SOURCE.text_in(&create_options.labels).is_some()
+    model::image_source_in(&create_options.labels).is_some()
 }
