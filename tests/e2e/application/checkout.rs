@@ -7,7 +7,7 @@ use std::process::Command;
 use super::cluster::{Cluster, MANAGER, REGISTRY};
 use super::model::Model;
 use super::project::{LOCAL_SETTING, Stack, Storage, Variables};
-use super::step::{Defect, Mistake, Place};
+use super::step::{CheckoutLocation, Defect, Mistake};
 use crate::support::CommandOutput;
 
 const IGNORED: &str = "data\nkey.txt\n.env\n";
@@ -35,11 +35,11 @@ pub struct Directory {
 
 impl Checkout {
     /// Returns the checkout to which the team changes from this one. A fresh clone gets the unused number.
-    pub fn change(self, place: Place, unused_number: u32) -> Self {
-        match place {
-            Place::Workstation => Self { is_on_server: false, number: 0 },
-            Place::Server => Self { is_on_server: true, number: 0 },
-            Place::FreshClone => Self { number: unused_number, ..self },
+    pub fn change(self, location: CheckoutLocation, unused_number: u32) -> Self {
+        match location {
+            CheckoutLocation::Workstation => Self { is_on_server: false, number: 0 },
+            CheckoutLocation::Server => Self { is_on_server: true, number: 0 },
+            CheckoutLocation::FreshClone => Self { number: unused_number, ..self },
         }
     }
 }

@@ -98,9 +98,9 @@ impl Model {
                 next.previous = None;
                 next.is_rolled_back |= recovery != Recovery::Hotfix;
             }
-            Step::DeployFrom(place, _) => {
+            Step::DeployFrom(location, _) => {
                 next.edit_count += 1;
-                next.checkout = self.checkout.change(place, next.edit_count);
+                next.checkout = self.checkout.change(location, next.edit_count);
                 next.deploy(self);
             }
             Step::Scale(..) => next.scale(step),

@@ -20,7 +20,7 @@ pub enum Step {
     /// Renames the database, and forbids the removal of the former service at the first attempt.
     RenameDatabaseWithoutPrune,
     /// Edits and deploys another checkout, and continues to work there.
-    DeployFrom(Place, &'static [Edit]),
+    DeployFrom(CheckoutLocation, &'static [Edit]),
     /// Edits the project, deploys it with a mistake that has to be refused, and then without it.
     DeployAfterMistake(Mistake, &'static [Edit]),
     Scale(Client, usize),
@@ -38,7 +38,7 @@ pub enum Step {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum CheckoutLocation {
     Workstation,
     /// The manager's own checkout.
     Server,
@@ -228,7 +228,7 @@ impl Step {
             (1, Self::DisturbedRelease(Fault::ScalingMeanwhile(Client::Drover, replicas))),
             (6, Self::BadRelease(defect, recovery, None)),
             (2, Self::RenameDatabaseWithoutPrune),
-            (1, Self::DeployFrom(Place::FreshClone, &[])),
+            (1, Self::DeployFrom(CheckoutLocation::FreshClone, &[])),
             (4, Self::Scale(Client::Drover, replicas)),
             (2, Self::Scale(Client::Docker, replicas)),
             (12, Self::RollBack),
@@ -275,10 +275,13 @@ impl Step {
             _ => &[],
         };
         let edits = *[further, &[edits]].concat().choose(rng).unwrap();
-        let place = *[Place::Workstation, Place::Server, Place::FreshClone].choose(rng).unwrap();
+        let location =
+            *[CheckoutLocation::Workstation, CheckoutLocation::Server, CheckoutLocation::FreshClone]
+                .choose(rng)
+                .unwrap();
         let mistake =
             *[Mistake::FailingGit, Mistake::MissingEnvFile, Mistake::ForgottenFile].choose(rng).unwrap();
-        *[Self::Deploy(edits), Self::DeployFrom(place, edits), Self::DeployAfterMistake(mistake, edits)]
+        *[Self::Deploy(edits), Self::DeployFrom(location, edits), Self::DeployAfterMistake(mistake, edits)]
             .choose(rng)
             .unwrap()
     }

@@ -186,6 +186,7 @@ impl PlannedCluster {
                     .then(|| Change::Put(Task { status, ..Task::clone(task) }.into()));
             }
             let state = next_state(task, image(&view, task), self.now())
+                .or(prepares_files(&view, task).then_some(TaskState::Ready))
                 .filter(|state| *state > task.status.state)?;
             let mut task = Task { node: Some(self.manager.node), ..Task::clone(task) };
             let listeners = listeners(&task, image(&view, &task)).filter(|_| state >= TaskState::Running);
@@ -239,6 +240,12 @@ pub async fn write(control: &Control, words: &str) {
 
 fn image<'a>(view: &'a View, task: &Task) -> &'a str {
     &view.template(task.template_id()).unwrap().task.container.image
+}
+
+/// Returns `true` for a task whose preparation an update awaits before it stops the old one.
+fn prepares_files(view: &View, task: &Task) -> bool {
+    let mounts = &view.template(task.template_id()).unwrap().task.container.mounts;
+    task.desired_state == TaskState::Ready && mounts.iter().any(model::Mount::receives_files)
 }
 
 /// `fits-never` gets no node, and an image that ends with `fits-once` only one for its oldest task.

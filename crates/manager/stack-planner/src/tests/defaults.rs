@@ -19,7 +19,9 @@ fn from_files(notation: &str) -> StackRequest {
         inactive_services: inactive.iter().map(|name| name.replace('?', "shop_")).collect(),
     };
     let services = Vec::from_iter(active.into_iter().map(|name| (name, json!({}))));
-    StackRequest { origin: (words[0] != "-").then_some(origin), ..request(&services) }
+    // The checkout has none of the files that the request omits.
+    let omitted_files = ["a", "b", "d/a"].map(|file| (file.to_owned(), None)).into();
+    StackRequest { origin: (words[0] != "-").then_some(origin), omitted_files, ..request(&services) }
 }
 
 async fn removed(manager: &TestManager, request: &StackRequest) -> String {

@@ -109,9 +109,9 @@ async fn edit_that_cannot_reach_a_former_host_path_is_refused() {
     let first = plan_with(&manager, site("/srv", true, Some(false)), &["a"], &["page"]).await.unwrap();
     commit(&manager, &first).await.unwrap();
 
-    let unchanged = plan_with(&manager, site("/home", true, None), &["a"], &["log"]).await.unwrap();
-    let edited = plan_with(&manager, site("/home", true, None), &["a"], &["page"]).await.err().unwrap();
-    let shipped = plan_with(&manager, site("/home", true, Some(true)), &["a"], &["page"]).await.unwrap();
+    let unchanged = plan_with(&manager, site("/other", true, None), &["a"], &["log"]).await.unwrap();
+    let edited = plan_with(&manager, site("/other", true, None), &["a"], &["page"]).await.err().unwrap();
+    let shipped = plan_with(&manager, site("/other", true, Some(true)), &["a"], &["page"]).await.unwrap();
 
     assert_eq!(description(&unchanged), "host path /srv/site");
     assert_eq!(steps(&unchanged.output), ["keep service shop_web"]);
@@ -131,10 +131,10 @@ async fn only_an_edit_needs_a_former_host_path_to_be_equal() {
         ("2", json!({"Error": "timeout"}), "cannot be compared with your files: timeout"),
     ] {
         let manager = TestManager::new().await;
-        for request in [site("/srv", false, Some(false)), site("/home", false, None)] {
+        for request in [site("/srv", false, Some(false)), site("/other", false, None)] {
             commit(&manager, &plan_with(&manager, request, &["a"], &[]).await.unwrap()).await.unwrap();
         }
-        let (request, answer) = (site("/home", false, None), from_value(answer).unwrap());
+        let (request, answer) = (site("/other", false, None), from_value(answer).unwrap());
 
         let text = plan_version(&manager, request, &["a"], version, &answer).await.err().unwrap_or_default();
 
@@ -185,7 +185,7 @@ async fn shipped_host_path_is_adopted_without_a_risk() {
     let first = plan_with(&manager, site("/srv", false, Some(false)), &["a"], &[]).await.unwrap();
     commit(&manager, &first).await.unwrap();
 
-    let plan = plan_with(&manager, site("/home", false, Some(true)), &["a"], &[]).await.unwrap();
+    let plan = plan_with(&manager, site("/other", false, Some(true)), &["a"], &[]).await.unwrap();
 
     assert_eq!(Vec::from_iter(plan.output.adoptions.iter().map(|it| it.path.as_str())), ["/srv/site"]);
     assert!(description(&plan).ends_with("with a copy of /srv/site on node a"));
@@ -237,12 +237,12 @@ async fn client_learns_the_archive_that_a_service_runs() {
     commit(&manager, &first).await.unwrap();
     let observed = Observations { host_paths: Some(Vec::new()), ..Observations::default() };
 
-    let Outcome::Incomplete(queries) = outcome(&manager, &site("/home", true, None), &observed).await else {
+    let Outcome::Incomplete(queries) = outcome(&manager, &site("/other", true, None), &observed).await else {
         panic!("the plan has no queries");
     };
 
     let archive = first.output.archives.keys().next().cloned();
-    assert_eq!(Vec::from_iter(queries.client.running_archives), [("/home/site".into(), archive)]);
+    assert_eq!(Vec::from_iter(queries.client.running_archives), [("/other/site".into(), archive)]);
 }
 
 #[tokio::test]
