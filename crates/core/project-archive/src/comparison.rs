@@ -4,7 +4,8 @@
 //! are never replaced or removed. Owners and permissions do not count, since many entry points set them.
 //!
 //! The last delivery is described by a *manifest*: the files that deliveries have really put in the volume. An *adopted*
-//! file counts as a delivery of the checkout from which it was copied, and as written for any other.
+//! file counts as a delivery of the checkout from which it was copied, and as written for any other. The archives of that
+//! checkout have it as an *original*, which only takes a delivered replacement back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +75,13 @@ pub fn next_manifest(
         |file: &ProjectFile| !actions.contains_key(file.path.as_str()) && volume.contains_key(&file.path);
     let kept = last.iter().filter(|file| is_skipped(file) || is_left(file));
     let mut manifest: Files<'_> = kept.map(|file| (file.path.as_str(), file)).collect();
-    manifest.extend(project.iter().filter(|file| !is_skipped(file)).map(|file| (file.path.as_str(), file)));
+    let is_unused = |file: &ProjectFile| is_original(file) && !actions.contains_key(file.path.as_str());
+    manifest.extend(
+        project
+            .iter()
+            .filter(|file| !is_skipped(file) && !is_unused(file))
+            .map(|file| (file.path.as_str(), file)),
+    );
     // An adopted checkout leaves out the files that the volume has got from it by adoption, which is no deletion.
     let is_of_checkout = |file: &ProjectFile| file.origin.as_deref() == Some(ADOPTED_ORIGIN);
     let added: BTreeSet<&str> =
@@ -87,6 +94,18 @@ pub fn next_manifest(
         ..file.clone()
     };
     manifest.into_values().map(entry).collect()
+}
+
+/// Returns the files of a project without the originals that no delivery has replaced.
+pub fn without_unused_originals(last: &[ProjectFile], project: &[ProjectFile]) -> Vec<ProjectFile> {
+    // An entry with this origin was added where the application had deleted the original.
+    let replaced = last.iter().filter(|file| file.origin.as_deref() != Some(ADOPTED_ORIGIN));
+    let replaced: BTreeSet<&String> = replaced.map(|file| &file.path).collect();
+    project.iter().filter(|file| !is_original(file) || replaced.contains(&file.path)).cloned().collect()
+}
+
+fn is_original(file: &ProjectFile) -> bool {
+    file.git_status.is_none() && file.origin.as_deref() == Some(ADOPTED_ORIGIN)
 }
 
 type Files<'a> = BTreeMap<&'a str, &'a ProjectFile>;
@@ -123,6 +142,10 @@ impl<'a> Comparison<'a> {
 
     fn action(&self, path: &str) -> Option<FileAction> {
         match (self.last.get(path), self.project.get(path)) {
+            (_, Some(new)) if is_original(new) => {
+                let is_replaced = self.has(&self.last, path) && !self.has(&self.project, path);
+                (is_replaced && !self.volume[path].is_directory()).then_some(FileAction::Update)
+            }
             // A change of only the mode is no reason for a conflict. A directory keeps its mode, since the application has data in it.
             (Some(old), Some(new))
                 if VolumeEntry::of(old) == VolumeEntry::of(new)

@@ -43,7 +43,10 @@ pub fn list_over(base: Vec<ProjectFile>, tar: impl Read) -> Result<Vec<ProjectFi
         for file in files.values_mut().filter(|file| layer.files.contains_key(&file.path)) {
             let mut letter = [0];
             reader.read_exact(&mut letter)?;
-            file.git_status = Some(metadata::decode_status(letter[0]).ok_or_else(|| invalid(&entry))?);
+            file.git_status = match letter[0] {
+                metadata::ORIGINAL => None,
+                letter => Some(metadata::decode_status(letter).ok_or_else(|| invalid(&entry))?),
+            };
         }
         next = reader.next()?;
     }

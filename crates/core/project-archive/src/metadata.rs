@@ -8,6 +8,8 @@ use crate::{Entry, Tree};
 pub(crate) const PRIVATE_FILES: &str = "private-files";
 /// One letter for each file of the layer, in the order of their paths.
 pub(crate) const GIT_STATUS: &str = "git-status";
+/// The letter of an entry of [`crate::Source::originals`], which has no status.
+pub(crate) const ORIGINAL: u8 = b'o';
 /// The [`engine_json::ProjectFile::origin`] of the whole archive.
 pub(crate) const ORIGIN: &str = "origin";
 pub(crate) const ORIGIN_BYTES_MAX: u64 = 64;

@@ -1,6 +1,6 @@
 //! Computes the name and the entries of an archive, without keeping its content.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
 use engine_json::{ArchiveBase, GitStatus, ProjectFile};
@@ -47,6 +47,8 @@ pub struct Source {
     pub tree: Tree,
     /// The status of each entry, which a delivery needs; empty for an upload.
     pub statuses: BTreeMap<String, GitStatus>,
+    /// The entries that a volume has got by adoption. They only take a replacement back.
+    pub originals: BTreeSet<String>,
     /// See [`ProjectFile::origin`].
     pub origin: Option<String>,
     /// Set while nodes of format 6 have to accept the archive, which know no origin and only public modes.
@@ -97,12 +99,19 @@ impl Source {
         if self.is_format_6 && private.len() > FORMAT_6_PRIVATE_FILES_MAX {
             private.clear();
         }
-        let statuses = layer.keys().filter_map(|path| self.statuses.get(path).copied());
+        let letters = layer.keys().filter_map(|path| {
+            let status = *self.statuses.get(path)?;
+            Some(if self.originals.contains(path) {
+                metadata::ORIGINAL
+            } else {
+                metadata::encode_status(status)
+            })
+        });
         let origin = self.origin.clone().filter(|_| !self.is_format_6).unwrap_or_default();
         let mut trailer = Vec::new();
         for (name, content) in [
             (metadata::PRIVATE_FILES, private.concat().into_bytes()),
-            (metadata::GIT_STATUS, statuses.map(metadata::encode_status).collect()),
+            (metadata::GIT_STATUS, letters.collect()),
             (metadata::ORIGIN, origin.into_bytes()),
         ] {
             if !content.is_empty() {

@@ -1,6 +1,7 @@
 //! The client's part of an adoption: it finds the data in its checkout, and has the cluster copy it.
 
-use std::fs::Metadata;
+use std::collections::BTreeSet;
+use std::fs::{File, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -8,6 +9,7 @@ use std::time::SystemTime;
 use anyhow::Result;
 use client::{Context, Route, operation};
 use engine_json::{LocalData, StackPlan};
+use project_archive::{BYTES_MAX, ENTRIES_MAX, Entry, Tree, tree};
 
 use super::git::FileStatuses;
 use super::planning::Planning;
@@ -15,6 +17,10 @@ use super::volume_source::{has_database_files, is_local_sqlite};
 
 /// The names of untracked files that no application writes.
 const SETTINGS: [&str; 2] = [".git", ".env"];
+/// A folder with more entries has uploads, which nobody edits.
+const ORIGINALS_PER_FOLDER_MAX: usize = 1000;
+/// The part of an archive that an entry takes besides its content.
+const ENTRY_BYTES: u64 = BYTES_MAX / ENTRIES_MAX as u64;
 
 impl Planning {
     /// Returns the plan of a deployment, after the adoptions that it needs.
@@ -77,6 +83,59 @@ pub(super) fn is_adopted(path: &Path, name: &str, git: &FileStatuses, adopted_at
         })
 }
 
+/// Adds the adopted files to a tree, so that a rollback can undo a later edit, and returns the new entries. The smallest
+/// come first, within a quarter of the room that the archive has left.
+pub(super) fn add_originals(
+    content: &mut Tree,
+    root: &Path,
+    git: &FileStatuses,
+    adopted_at: i64,
+) -> BTreeSet<String> {
+    let (mut files, mut pending) = (Vec::new(), vec![PathBuf::new()]);
+    while let Some(relative) = pending.pop() {
+        let (path, name) =
+            (PathBuf::from_iter(root.join(&relative).components()), relative.to_string_lossy());
+        if path.is_symlink() && !name.is_empty() || has_database_files(&path) || relative.ends_with(".git") {
+            continue;
+        }
+        if let Ok(entries) = path.read_dir() {
+            let entries = entries.flatten().take(ORIGINALS_PER_FOLDER_MAX + 1);
+            let inner = Vec::from_iter(entries.map(|entry| relative.join(entry.file_name())));
+            if inner.len() <= ORIGINALS_PER_FOLDER_MAX {
+                pending.extend(inner);
+            }
+        } else if path.is_file()
+            && is_adopted(&path, &name, git, adopted_at)
+            && !is_local_sqlite(&path, &name, git)
+            && File::open(&path).is_ok()
+        {
+            files.push((packed_bytes(&path), relative.clone()));
+        }
+    }
+    files.sort();
+    let used = content.values().map(|entry| match entry {
+        Entry::File { source, .. } => packed_bytes(source),
+        Entry::Directory | Entry::PrivateDirectory(_) | Entry::Symlink(_) | Entry::Whiteout => ENTRY_BYTES,
+    });
+    let (mut room, mut wanted) = (BYTES_MAX.saturating_sub(used.sum()) / 4, BTreeSet::new());
+    for (bytes, file) in &files {
+        let Some(rest) = room.checked_sub(*bytes) else { break };
+        room = rest;
+        wanted.extend(file.ancestors());
+    }
+    let allowed = Vec::from_iter(root.canonicalize());
+    let originals = tree::read_except(root, &allowed, &mut |name| !wanted.contains(Path::new(name)));
+    let mut originals = originals.unwrap_or_default();
+    originals.retain(|name, _| !content.contains_key(name));
+    let names = originals.keys().cloned().collect();
+    content.extend(originals);
+    names
+}
+
+fn packed_bytes(file: &Path) -> u64 {
+    ENTRY_BYTES + file.metadata().map_or(0, |metadata| metadata.len())
+}
+
 /// Returns 0 for a time that the file system does not record.
 fn nanoseconds(time: io::Result<SystemTime>) -> i64 {
     let elapsed = time.ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
@@ -135,6 +194,9 @@ mod tests {
 
         assert_eq!(adopted(&git, 1), [false; 4]);
         assert_eq!(adopted(&git, i64::MAX), [false, false, true, true]);
+        fs::File::create(dir.path().join("uploads/film")).unwrap().set_len(BYTES_MAX).unwrap();
+        let originals = add_originals(&mut tree::empty(), dir.path(), &git, i64::MAX);
+        assert_eq!(Vec::from_iter(originals), ["uploads", "uploads/a"]);
         git.modified.insert("seed".to_owned());
         assert_eq!(adopted(&git, i64::MAX), [true; 4]);
     }

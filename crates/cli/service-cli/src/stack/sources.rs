@@ -19,6 +19,7 @@ use project_archive::{Entry, FILE_NAME, Packed, Source, Tree, tree};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
+use super::adoption::add_originals;
 use super::git::FileStatuses;
 use super::ignored_files;
 use super::volume_source::{VolumeSource, has_database_files, is_sqlite};
@@ -119,12 +120,16 @@ impl Archives {
             let files: Option<Vec<ProjectFile>> =
                 self.ask_cluster(context, running.and_then(Option::as_deref), "").await?;
             let is_same = |it: &ProjectFile| {
-                std::fs::read(path.join(&it.path))
-                    .is_ok_and(|bytes| Digest::of(&bytes).to_string() == it.digest)
+                it.git_status.is_some()
+                    && std::fs::read(path.join(&it.path))
+                        .is_ok_and(|bytes| Digest::of(&bytes).to_string() == it.digest)
             };
             git.modified.retain(|name| !files.iter().flatten().any(|it| it.path == *name && is_same(it)));
         }
         let mut tree = self.read(answer, &git, queries)?;
+        let adopted_at = queries.adopted.get(&path).filter(|_| is_volume);
+        let originals =
+            adopted_at.map(|time| add_originals(&mut tree, &path, &git, *time)).unwrap_or_default();
         if let Some(name) = self.replaced_env_file.as_ref().and_then(|file| file.strip_prefix(&path).ok()) {
             tree.remove(&*name.to_string_lossy());
         }
@@ -134,7 +139,7 @@ impl Archives {
         if is_volume && tree.len() <= 1 && tree.values().all(Entry::is_directory) {
             return Ok(());
         }
-        for (name, entry) in &tree {
+        for (name, entry) in tree.iter().filter(|(name, _)| !originals.contains(*name)) {
             if matches!(entry, Entry::File { source, .. } if build_cli::is_lfs_pointer(source)) {
                 self.lfs_pointers.insert(path.join(name).components().collect());
             }
@@ -148,6 +153,10 @@ impl Archives {
                 source.tree = tree::single_file(FILE_NAME, source.tree);
             }
             let status_of = |name: &String| (name.clone(), git.of(if is_file { "" } else { name.as_str() }));
+            source.originals = originals;
+            if source.originals.remove("") && is_file {
+                source.originals.insert(FILE_NAME.to_owned());
+            }
             source.statuses = source.tree.keys().map(status_of).collect();
             source.origin =
                 if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };

@@ -104,6 +104,9 @@ impl Converter<'_, '_> {
             }
             Some(local) => {
                 let last = self.plan_delivery(packed, volume, &mut chosen)?;
+                // The first archive after an adoption delivers nothing, but a rollback needs its originals.
+                let is_adopted = self.planner.queries.client.adopted.contains_key(root);
+                let last = last.filter(|last| !is_adopted || last != EMPTY_PROJECT_SOURCE);
                 chosen.affects_all = last.is_none();
                 Some(last.filter(|_| !chosen.has_edits_in(root)).unwrap_or(local.clone()))
             }

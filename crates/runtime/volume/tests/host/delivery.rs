@@ -253,4 +253,18 @@ fn only_its_checkout_replaces_an_adopted_file_that_the_application_has_not_writt
 
     assert!(matches!(of_clone, Err(Error::FileConflicts { paths, .. }) if paths == ["a", "b"]));
     assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 up/old=1 up/photo=9");
+
+    // A rollback takes the replacement back, and brings no deleted file.
+    fs::remove_file(data.join("up/old")).unwrap();
+    let tree = project_archive::tree::read(&none.content, &["/".into()]).unwrap();
+    let source = project_archive::Source {
+        statuses: tree.keys().map(|path| (path.clone(), GitStatus::Untracked)).collect(),
+        originals: tree.keys().skip(1).cloned().collect(),
+        origin: Some(engine_json::ADOPTED_ORIGIN.to_owned()),
+        tree,
+        ..Default::default()
+    };
+    let first = Version { files: source.pack().unwrap().files, ..none };
+    deliver_with(OnConflict::Fail, &volumes, &next, &first).unwrap();
+    assert_eq!(contents(&data).join(" "), "a=1 b=9 js/new=2 js/old=1 up/photo=9");
 }
