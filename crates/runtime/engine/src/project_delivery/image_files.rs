@@ -40,18 +40,23 @@ impl Engine {
     async fn deliver_newest_image(&self, name: String, users: Vec<Record>) -> Result<(), Error> {
         let (engine, volume) = (self.clone(), name.clone());
         let due = run_blocking(move || engine.due_image(&volume, users)).await;
-        let Some(DueImage { source, id, target }) = due else { return Ok(()) };
+        let Some(DueImage { source, id, target, service }) = due else { return Ok(()) };
         let _guard = self.inner.deliveries.in_progress.lock().await;
         let engine = self.clone();
         run_blocking(move || {
             let layers_of = |id: &String| engine.images().find(id).map(|image| image.layers);
             let layers = layers_of(&id).ok_or_else(|| Error::not_found(format!("No such image: {id}")))?;
             let mut users = engine.records_using(&name);
-            users.retain(|it| it.image_id != id && it.mounts.iter().any(|it| it.target == target));
+            users.retain(|it| {
+                it.image_id != id
+                    && service_of(it) == service
+                    && it.mounts.iter().any(|it| it.target == target)
+            });
             let former_ids: BTreeSet<String> = users.into_iter().map(|it| it.image_id).collect();
             let former_images: Vec<Vec<PathBuf>> = former_ids.iter().filter_map(layers_of).collect();
             let delivery = ImageDelivery {
                 source: &source,
+                repository: source.split('@').next().unwrap_or_default(),
                 layers: &layers,
                 former_images: &former_images,
                 target: &target,
@@ -78,6 +83,7 @@ impl Engine {
             source,
             id: record.image_id.clone(),
             target: mount.target.clone(),
+            service: service_of(record),
         })
     }
 
@@ -93,6 +99,11 @@ struct DueImage {
     source: String,
     id: String,
     target: String,
+    service: Option<String>,
+}
+
+fn service_of(record: &Record) -> Option<String> {
+    record.config.labels.get("com.docker.swarm.service.name").cloned()
 }
 
 fn populated_volumes(record: &Record) -> Vec<String> {

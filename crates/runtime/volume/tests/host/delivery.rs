@@ -199,9 +199,9 @@ fn manifest_moves_with_its_volume_and_stays_out_of_its_content() {
 fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     let host = Host::new();
     let layers = |name, files| vec![version(&host, name, files).content];
-    let first = layers("first", "s/css=1 s/gone=1 s/own=1");
-    let second = layers("second", "s/css=2 s/db=2 s/js/new=2 s/own=2");
-    let third = layers("third", "s/css=3 s/own=3");
+    let first = layers("first", "s/css=1 s/gone=1 s/install=1 s/own=1");
+    let second = layers("second", "s/css=2 s/db=2 s/install=1 s/js/new=2 s/own=2");
+    let third = layers("third", "s/css=3 s/install=1 s/own=3");
     write(&second[0].join("s/db"), "SQLite format 3\0");
     chown(second[0].join("s/js/new"), Some(7), None).unwrap();
     fs::set_permissions(second[0].join("s/js"), fs::Permissions::from_mode(0o750)).unwrap();
@@ -211,7 +211,10 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     [("css", "1"), ("gone", "1"), ("own", "9")].iter().for_each(|(name, text)| write(&data.join(name), text));
     let deliver = |layers: &[PathBuf]| {
         let former_images = std::slice::from_ref(&first);
-        volumes.deliver_image("data", ImageDelivery { source: "app", layers, former_images, target: "/s" })
+        volumes.deliver_image(
+            "data",
+            ImageDelivery { source: "app", repository: "app", layers, former_images, target: "/s" },
+        )
     };
 
     deliver(&second).unwrap();
@@ -222,9 +225,20 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     deliver(&third).unwrap();
     deliver(&first).unwrap();
     assert_eq!(contents(&data), ["css=1", "gone=1", "js/new=2", "own=9"]);
+    write(&data.join("up/photo"), "9");
+    let proxy = layers("proxy", "s/css=4 s/up/test=4");
+    let other = ImageDelivery {
+        source: "proxy",
+        repository: "proxy",
+        layers: &proxy,
+        former_images: &[],
+        target: "/s",
+    };
+    volumes.deliver_image("data", other).unwrap();
+    assert_eq!(contents(&data), ["css=1", "gone=1", "js/new=2", "own=9", "up/photo=9"]);
     write(&data.join("css"), "9");
     deliver(&second).unwrap();
-    assert_eq!(contents(&data), ["css=9", "gone=1", "js/new=2", "own=9"]);
+    assert_eq!(contents(&data), ["css=9", "gone=1", "js/new=2", "own=9", "up/photo=9"]);
 }
 
 #[test]
