@@ -65,6 +65,22 @@ fn decide(evidence: &Evidence<'_>) -> Verdict {
     }
 }
 
+/// A database of the checkout may be a stale copy, also if it was started after the adoption.
+fn remedy(verdict: Verdict, keeps_database: bool, adopt: &str) -> String {
+    if verdict == Verdict::Incomplete {
+        "to keep that data, copy it with `drover cp`; otherwise move it out of the project".to_owned()
+    } else if keeps_database {
+        format!(
+            "the volume has its own database, which may have later writes: to keep that, move this data out of the \
+             project; to run without those writes, and set the volume aside, run `{adopt}`"
+        )
+    } else {
+        format!(
+            "to run with that data, and set the volume aside, run `{adopt}`; otherwise move it out of the project"
+        )
+    }
+}
+
 impl<'p, 'a> Converter<'p, 'a> {
     /// Plans the adoptions. Returns `false` for a volume that gets no archive in this plan.
     pub(super) fn check_data(&mut self, root: &VolumeRoot<'_>) -> bool {
@@ -148,15 +164,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 };
                 let text =
                     format!("{name} on node {} has data that volume {volume} lacks ({files})", node.node);
-                let way = if verdict == Verdict::Diverged {
-                    format!(
-                        "to run with that data, and set the volume aside, run `{}`",
-                        self.command(&["--adopt"])
-                    )
-                } else {
-                    "to keep that data, copy it with `drover cp`".to_owned()
-                };
-                let remedy = format!("{way}; otherwise move it out of the project");
+                let remedy = remedy(verdict, evidence.keeps_database, &self.command(&["--adopt"]));
                 self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
             }
         }
@@ -267,6 +275,15 @@ impl<'p, 'a> Converter<'p, 'a> {
 mod tests {
     use super::Verdict::{Adopt, Deliver, Diverged, Incomplete, WrongNode};
     use super::*;
+
+    #[test]
+    fn first_remedy_keeps_the_database_of_the_volume() {
+        for keeps_database in [false, true] {
+            let text = remedy(Diverged, keeps_database, "--adopt");
+
+            assert_eq!(text.find("move").unwrap() < text.find("--adopt").unwrap(), keeps_database, "{text}");
+        }
+    }
 
     #[test]
     fn data_of_an_own_checkout_is_neither_ignored_nor_merged() {

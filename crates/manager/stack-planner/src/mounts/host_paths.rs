@@ -91,8 +91,13 @@ impl<'p> Converter<'p, '_> {
         let mut own_files: Vec<&ProjectFile> = files.iter().collect();
         own_files.retain(|file| !compose_files.contains(&path.join(&file.path)));
         // The application changes the other files of a written path too.
-        let code = Vec::from_iter(own_files.iter().copied().filter(|file| !is_written || is_tracked(file)));
+        let mut code =
+            Vec::from_iter(own_files.iter().copied().filter(|file| !is_written || is_tracked(file)));
         let edits = self.edits(source, host, own_files, !is_written);
+        // It may also rewrite a tracked file at each start, whose time then is no sign of an edit.
+        if is_written && !edits.files.iter().any(|file| is_tracked(file)) {
+            code.clear();
+        }
         let mut is_outdated = false;
         for (node, started_at) in nodes {
             let key = (node.clone(), host.display().to_string());

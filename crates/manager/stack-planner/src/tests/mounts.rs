@@ -146,19 +146,23 @@ async fn only_an_edit_needs_a_former_host_path_to_be_equal() {
 #[tokio::test]
 async fn edit_in_a_former_host_path_updates_the_tasks_from_before() {
     let manager = TestManager::new().await;
-    let first = plan_with(&manager, site("/srv", true, Some(false)), &["a"], &[]).await.unwrap();
-    commit(&manager, &first).await.unwrap();
+    for request in [site("/srv", false, Some(false)), site("/srv", false, None)] {
+        commit(&manager, &plan_with(&manager, request, &["a"], &[]).await.unwrap()).await.unwrap();
+    }
     let view = testkit::notation::parse("node a | web : 1→a running");
     let mut task = model::Task::clone(&testkit::notation::live_task(&view, "web", 1));
     (task.service, task.node, task.meta) =
         (manager.service("shop_web").id, Some(manager.node), model::Meta::default());
     manager.put(vec![store::Change::Put(task.into())]).await;
 
-    for (changed_at, expected) in [(i64::MIN, "keep service shop_web"), (i64::MAX, "update service shop_web")]
-    {
+    for (version, changed_at, expected) in [
+        ("2", i64::MIN, "keep service shop_web"),
+        ("1", i64::MAX, "keep service shop_web"),
+        ("2", i64::MAX, "update service shop_web"),
+    ] {
         let answer = from_value(json!({"ChangedAt": {"page": changed_at}})).unwrap();
 
-        let plan = plan_version(&manager, site("/srv", true, None), &["a"], "2", &answer).await.unwrap();
+        let plan = plan_version(&manager, site("/srv", false, None), &["a"], version, &answer).await.unwrap();
 
         assert_eq!(steps(&plan.output), [expected]);
     }
