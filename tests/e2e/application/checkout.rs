@@ -11,7 +11,7 @@ use super::step::{CheckoutLocation, Defect, Mistake};
 use crate::support::CommandOutput;
 
 const IGNORED: &str = "data\nkey.txt\n.env\n";
-const LOCAL_FILE: &str = "conf/local.conf";
+pub const LOCAL_FILE: &str = "conf/local.conf";
 /// What a developer keeps in `.env` once the cluster has the variables of production.
 const DEVELOPMENT_VARIABLES: &str = "PASSWORD=development\n";
 
@@ -54,7 +54,11 @@ impl Directory {
         }
     }
 
-    /// Adds the ignored file, which a new stack cannot have from an earlier deployment.
+    pub fn lacks_local_file(&self) -> bool {
+        !self.outer_path.join(LOCAL_FILE).exists()
+    }
+
+    /// Adds the ignored file, which no clone has.
     pub fn add_local_file(&self) {
         update(&self.outer_path.join(LOCAL_FILE), Some(&LOCAL_SETTING.to_string()));
     }
@@ -130,7 +134,7 @@ fn files(stack: &Stack, model: &Model) -> Vec<(&'static str, Option<String>)> {
         ("conf/site.conf", Some(version.configuration.to_string())),
         ("key.txt", Some(version.secret.to_string())),
     ];
-    // Nobody copies an ignored file to a fresh clone.
+    // Nobody copies an ignored file to a fresh clone before being told to.
     if !project.has_git || ignored_file.is_empty() || model.checkout.number == 0 {
         files.push((LOCAL_FILE, Some(LOCAL_SETTING.to_string())));
     }

@@ -93,8 +93,8 @@ impl<'a> Team<'a> {
             self.stored_variable = Some(before.version.variable);
         }
         self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
-        if step == Step::RemoveAndDeploy {
-            self.dir.add_local_file();
+        if self.dir.lacks_local_file() {
+            self.provide_local_file(step, before, model)?;
         }
         if step == Step::RenameDatabaseWithoutPrune {
             // This may be refused, or wait. The database notices if it runs twice.
@@ -136,8 +136,27 @@ impl<'a> Team<'a> {
             Mistake::FailingGit | Mistake::MissingEnvFile => self.deploy_command(""),
             Mistake::ForgottenFile => format!("drover stack deploy -c compose.yaml {}", self.stack.name),
         };
-        let (dir, earlier, cause) = (self.dir.clone(), self.latest_release(), mistake.cause(&self.project));
-        let output = dir.with_defect(mistake, || self.execute(User::Developer, &line, WAIT_SECONDS_MAX));
+        let (dir, cause) = (self.dir.clone(), mistake.cause(&self.project));
+        dir.with_defect(mistake, || self.require_refusal(&line, cause, before))
+    }
+
+    /// Copies the ignored file to a fresh clone, after the refusal of the upload that would delete it.
+    fn provide_local_file(&mut self, step: Step, before: &Model, model: &Model) -> Result<(), Violation> {
+        let service = format!("{}_{}", self.stack.name, before.version.web_name);
+        let format = "'{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{.Type}}:{{.Target}},{{end}}'";
+        let mounts = self.cluster.administer(&format!("service inspect --format {format} {service}"));
+        // A stack that an earlier version has deployed may have a host path instead.
+        if mounts.stdout.contains("image:/conf,") {
+            let line = self.deploy_command(&self.deployment_flags(step, before, model));
+            self.require_refusal(&line, checkout::LOCAL_FILE, before)?;
+        }
+        self.dir.add_local_file();
+        Ok(())
+    }
+
+    fn require_refusal(&mut self, line: &str, cause: &'static str, before: &Model) -> Result<(), Violation> {
+        let earlier = self.latest_release();
+        let output = self.execute(User::Developer, line, WAIT_SECONDS_MAX);
         let names_cause = output.stderr.contains(cause) || output.stdout.contains(cause);
         if output.is_success() || !names_cause || self.latest_release() != earlier {
             return Err(Violation::NotRefused { cause });

@@ -52,4 +52,4 @@ pub use request::LoadRequest;
 pub use schema::{Key, KeySupport, documentation};
 pub use secret_content::SecretContent;
 pub use stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, Service, Stack};
-pub use stack_variables::parse_variables;
+pub use stack_variables::{ALL_USERS, VARIABLES_SECRET, parse_variables};

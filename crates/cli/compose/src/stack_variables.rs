@@ -11,7 +11,11 @@ use crate::project_mounts::{ProjectSources, UPLOAD_KEY};
 use crate::yaml::{Node, Value};
 
 /// The key of the secret that replaces mounts of the file.
-const SECRET_KEY: &str = "stack-env";
+pub const VARIABLES_SECRET: &str = "stack-env";
+
+/// The [`StackVariables::private_group`] of a `.env` that everybody could read. No group has this id. Variables without
+/// a group come from no `.env`.
+pub const ALL_USERS: u32 = u32::MAX;
 
 /// The `.env` of a project, with the variables of its stack as its content.
 pub(crate) struct StoredEnvFile<'a> {
@@ -44,12 +48,12 @@ impl StoredEnvFile<'_> {
         }
         let Some(at) = mounted_at else { return Ok(()) };
         let mut secrets = project.get("secrets").cloned().unwrap_or_else(|| Node::map([], &at));
-        if let Some(own) = secrets.fields().and_then(|secrets| secrets.get(SECRET_KEY)) {
-            return Err(own
-                .at
-                .problem(format!("the mount at {at} needs the key `{SECRET_KEY}`: rename this secret")));
+        if let Some(own) = secrets.fields().and_then(|secrets| secrets.get(VARIABLES_SECRET)) {
+            return Err(own.at.problem(format!(
+                "the mount at {at} needs the key `{VARIABLES_SECRET}`: rename this secret"
+            )));
         }
-        secrets.set(SECRET_KEY, Node::map([("content", Node::text(text, &at))], &at));
+        secrets.set(VARIABLES_SECRET, Node::map([("content", Node::text(text, &at))], &at));
         project.set("secrets", secrets);
         Ok(())
     }
@@ -70,6 +74,10 @@ impl StoredEnvFile<'_> {
                 mounts.push(mount.clone());
             }
             let Some(rest) = rest else { continue };
+            // A directory that never had the file may be one that a web server publishes.
+            if rest != Path::new("") && self.variables.private_group.is_none() {
+                continue;
+            }
             let own = PathBuf::from(mount.text_of("target"));
             let target: PathBuf = own.join(rest).components().collect();
             if targets
@@ -78,9 +86,12 @@ impl StoredEnvFile<'_> {
             {
                 continue;
             }
-            let mut keys = vec![("source", SECRET_KEY.to_owned()), ("target", target.display().to_string())];
-            if let Some(group) = self.variables.private_group {
-                keys.extend([("mode", "0440".to_owned()), ("gid", group.to_string())]);
+            let mut keys =
+                vec![("source", VARIABLES_SECRET.to_owned()), ("target", target.display().to_string())];
+            match self.variables.private_group {
+                Some(ALL_USERS) => {}
+                Some(group) => keys.extend([("mode", "0440".to_owned()), ("gid", group.to_string())]),
+                None => keys.push(("mode", "0440".to_owned())),
             }
             let mut secret = Node::map([], &mount.at);
             for (key, value) in keys {
@@ -237,6 +248,25 @@ secrets: {own: {file: .env}}";
             assert_eq!(Vec::from_iter(secrets.iter().map(|it| it.file.as_str())), expected, "{mounts}");
             assert!(secrets.iter().all(|it| (&*it.uid, &*it.gid, it.mode) == ("user", "33", 0o440)));
             assert!(!stack.project_mounts.mounts.is_empty());
+        }
+    }
+
+    #[test]
+    fn variables_from_no_env_file_are_private_and_enter_no_directory() {
+        for (private_group, mount, expected) in [
+            (None, ".:/app", None),
+            (None, "./.env:/app/.env", Some(0o440)),
+            (Some(ALL_USERS), ".:/app", Some(0o444)),
+        ] {
+            let file = format!("services: {{a: {{image: x, volumes: ['{mount}']}}}}");
+            let host = InMemoryHost::with(&[("compose.yaml", file.as_str()), LOCAL]);
+            let values = [("A".to_owned(), "1".to_owned())].into();
+            let stack_variables = Some(StackVariables { values, private_group });
+            let request = LoadRequest { stack_variables, ..request(&["compose.yaml"]) };
+
+            let stack = load(&request, &host).unwrap().stack("s", &host).unwrap();
+
+            assert_eq!(stack.services[0].secrets.first().map(|it| it.mode), expected, "{mount}");
         }
     }
 

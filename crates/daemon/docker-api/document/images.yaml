@@ -205,17 +205,6 @@ paths:
           description: The layer on which further archives can be based.
           content: {application/json: {schema: {$ref: '#/components/schemas/ArchiveBase'}}}
 
-  /drover/stacks/{name}/archives/{digest}/content:
-    post:
-      operationId: readProjectFiles
-      summary: Read some files and links of a project archive
-      x-drover-extension: true
-      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryRequest'}}}}
-      responses:
-        '200':
-          description: In the order of the request, the content of each file, and the target of each link with a final NUL.
-          content: {application/octet-stream: {}}
-
   /drover/volumes/{name}/plan:
     post:
       operationId: planNodeDelivery

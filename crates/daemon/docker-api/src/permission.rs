@@ -9,6 +9,8 @@ pub(crate) enum Permission {
     Read(Content),
     /// Changes nothing, but tries changes or contacts a registry.
     Validate,
+    /// Reads the stored variables of a stack. `control` authorizes it.
+    ReadVariables,
     /// Changes the cluster state. `control` authorizes each change, and the route an upload of project files.
     Write,
     /// Postpones the expiry of an object whose creation was recorded. `control` authorizes it.
@@ -56,6 +58,7 @@ impl Permission {
         match self {
             Self::Read(_) => UserRole::View,
             Self::Validate
+            | Self::ReadVariables
             | Self::Write
             | Self::Renew
             | Self::AccessTask
@@ -71,7 +74,12 @@ impl Permission {
     /// Returns `true` if the audit log has a request also when it is not refused.
     pub fn is_recorded(self) -> bool {
         match self {
-            Self::Write | Self::AccessTask | Self::CreateExec | Self::Build | Self::Administer => true,
+            Self::ReadVariables
+            | Self::Write
+            | Self::AccessTask
+            | Self::CreateExec
+            | Self::Build
+            | Self::Administer => true,
             Self::Read(_)
             | Self::Validate
             | Self::Renew

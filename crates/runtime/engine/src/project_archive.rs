@@ -1,7 +1,5 @@
 //! The entries and the files of project archives.
 
-use std::path::PathBuf;
-
 use engine_json::{ArchiveBase, ProjectFile};
 use image::Digest;
 use model::ProjectArchive;
@@ -27,23 +25,6 @@ impl Engine {
         let image = self.images().fetch_project_archive(archive).await.map_err(archive_error)?;
         let layer = *image.diff_ids.first().ok_or_else(|| lost(archive))?;
         Ok(ArchiveBase { layer, files: self.list_layer(archive, layer, Vec::new()).await? })
-    }
-
-    /// Returns where this host has some entries of a project archive. Fails unless the archive lists exactly these.
-    pub async fn locate_project_files(
-        &self,
-        archive: &ProjectArchive,
-        wanted: Vec<ProjectFile>,
-    ) -> Result<Vec<PathBuf>, Error> {
-        let files = self.project_files(archive).await?;
-        let is_listed = |file: &ProjectFile| {
-            files.binary_search_by(|it| it.path.cmp(&file.path)).is_ok_and(|index| files[index] == *file)
-        };
-        if let Some(file) = wanted.iter().find(|file| !is_listed(file)) {
-            return Err(Error::not_found(format!("{archive} has no such entry: {:?}", file.path)));
-        }
-        let unpacked = self.unpacked_archive(&archive.to_string())?;
-        Ok(run_blocking(move || wanted.iter().map(|file| unpacked.path(&file.path)).collect()).await)
     }
 
     /// Returns the files of a project archive that is on this host.

@@ -72,8 +72,9 @@ impl Command {
                 let bytes = read(context, &file).await.with_context(|| format!("read {}", file.display()))?;
                 let lookup = |name: &str| std::env::var(name).ok();
                 let variables = compose::parse_variables(&file.to_string_lossy(), &bytes, &lookup)?;
-                import(context, &stack, StackVariables { private_group: private_group(&file), ..variables })
-                    .await
+                let stored = if variables.values.is_empty() { None } else { fetch(context, &stack).await? };
+                let private_group = group_to_store(&file, stored.and_then(|it| it.private_group));
+                import(context, &stack, StackVariables { private_group, ..variables }).await
             }
             Self::Ls { stack, format, quiet } => {
                 let StackEnv { variables, .. } = context.engine.get(route(&stack)).await?;
@@ -151,10 +152,17 @@ pub(super) async fn describe_untracked_secrets(stack: &mut Stack) -> Result<()> 
     Ok(())
 }
 
-fn private_group(file: &Path) -> Option<u32> {
+/// Returns the readers of an imported file. Only a `.env` gives the variables any, and later imports never widen them.
+fn group_to_store(file: &Path, stored: Option<u32>) -> Option<u32> {
     const READABLE_BY_OTHERS: u32 = 0o004;
     let metadata = file.metadata().ok().filter(std::fs::Metadata::is_file)?;
-    (metadata.mode() & READABLE_BY_OTHERS == 0).then(|| metadata.gid())
+    if stored.is_none() && !file.ends_with(".env") {
+        return None;
+    }
+    if metadata.mode() & READABLE_BY_OTHERS == 0 {
+        return Some(metadata.gid());
+    }
+    stored.or(Some(compose::ALL_USERS))
 }
 
 async fn read(context: &mut Context, file: &Path) -> std::io::Result<Vec<u8>> {
@@ -219,4 +227,26 @@ async fn send(context: &mut Context, stack: &str, update: &StackEnvUpdate) -> Re
         format!("The change applies from the next `drover stack deploy {stack}` on")
     });
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stack::git::tests::checkout;
+
+    #[test]
+    fn only_the_import_of_a_public_env_file_makes_the_variables_public() {
+        let dir = checkout("mkdir private; touch .env other.env private/.env; chmod 600 private/.env");
+        let own = dir.path().join("private/.env").metadata().unwrap().gid();
+
+        for (file, stored, expected) in [
+            (".env", None, Some(compose::ALL_USERS)),
+            (".env", Some(33), Some(33)),
+            ("private/.env", Some(compose::ALL_USERS), Some(own)),
+            ("other.env", None, None),
+            ("-", None, None),
+        ] {
+            assert_eq!(group_to_store(&dir.path().join(file), stored), expected, "{file}");
+        }
+    }
 }

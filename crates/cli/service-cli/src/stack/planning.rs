@@ -118,6 +118,7 @@ impl Planning {
 
     /// Repeats a request for the plan until the manager has no further queries.
     pub(super) async fn fetch(&mut self, context: &mut Context, route: Route) -> Result<StackPlan> {
+        let route = route.with("all_queries", "1");
         loop {
             let (name, size, limit) =
                 (&self.stack.name, serde_json::to_vec(&self.request)?.len(), StackRequest::BYTES_MAX);

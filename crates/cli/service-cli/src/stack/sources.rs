@@ -1,8 +1,8 @@
 //! Reads the sources of a project's mounts on this computer, and uploads their archives.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{Metadata, Permissions};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
 use compose::Stack;
 use engine_json::{
-    ArchiveBase, ClientQueries, DeliveryRequest, LocalPath, Omission, PackedSource, PathKind,
-    ProjectArchives, ProjectFile, ProjectFileKind, SourceContent, SourceQuery,
+    ArchiveBase, ClientQueries, LocalPath, Omission, PackedSource, PathKind, ProjectArchives, ProjectFile,
+    ProjectFileKind, SourceContent, SourceQuery,
 };
 use image_reference::{Digest, ProjectArchive};
 use model::FormatVersion;
@@ -48,9 +48,11 @@ pub(super) struct Archives {
     allowed: Vec<PathBuf>,
     mounted: Vec<PathBuf>,
     replaced_env_file: Option<PathBuf>,
+    /// Set if the stored variables are mounted in the place of that file.
+    mounts_variables: bool,
     /// By their names.
     packed: BTreeMap<String, Upload>,
-    /// The directories with files that this checkout lacks, which the uploads read.
+    /// The directories with files from outside of a sparse checkout, which the uploads read.
     checked_out: Vec<TempDir>,
     /// The packed files that are pointers of Git LFS.
     pub lfs_pointers: BTreeSet<PathBuf>,
@@ -64,12 +66,14 @@ struct Upload {
 
 impl Archives {
     pub(super) fn new(stack: &Stack) -> Self {
+        let secret = format!("{}_{}", stack.name, compose::VARIABLES_SECRET);
         Self {
             stack: stack.name.clone(),
             origin: identity(&stack.project_mounts.dir),
             allowed: stack.project_mounts.allowed.clone(),
             mounted: stack.project_mounts.mounts.iter().map(|mount| mount.source.clone()).collect(),
             replaced_env_file: stack.replaced_env_file.clone(),
+            mounts_variables: stack.secrets.iter().any(|it| it.name == secret),
             packed: BTreeMap::new(),
             checked_out: Vec::new(),
             lfs_pointers: BTreeSet::new(),
@@ -136,6 +140,13 @@ impl Archives {
         if let Some(running) = running {
             tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
         }
+        if !is_volume {
+            let running = running.and_then(Option::as_deref);
+            if self.check_ignored_files(context, &mut tree, &git, running, answer).await? {
+                answer.archive = running.map(str::to_owned);
+                return Ok(());
+            }
+        }
         if is_volume && tree.len() <= 1 && tree.values().all(Entry::is_directory) {
             return Ok(());
         }
@@ -160,9 +171,6 @@ impl Archives {
             source.statuses = source.tree.keys().map(status_of).collect();
             source.origin =
                 if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };
-        } else {
-            self.complete_upload(context, &mut source, &git, running.and_then(Option::as_deref), answer)
-                .await?;
         }
         let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
         let name = upload.packed.archive.to_string();
@@ -190,50 +198,30 @@ impl Archives {
         Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new, adopted_at }.read(answer)?)
     }
 
-    /// Gives an upload the deployed files that Git ignores, unless this directory has supplied them. That is its origin.
-    async fn complete_upload(
-        &mut self,
+    /// Reports the deployed paths of an upload that Git ignores and this checkout lacks. Returns `true` if the source is a
+    /// missing single file of that kind, for which the running archive stands.
+    async fn check_ignored_files(
+        &self,
         context: &Context,
-        source: &mut Source,
+        tree: &mut Tree,
         git: &FileStatuses,
         running: Option<&str>,
         answer: &mut PackedSource,
-    ) -> Result<()> {
-        let (path, running) = (&answer.query.path, running.filter(|_| git.has_repository()));
+    ) -> Result<bool> {
         let deployed: Vec<ProjectFile> = self.ask_cluster(context, running, "").await?.unwrap_or_default();
-        let supplier = deployed.first().and_then(|file| file.origin.clone());
-        let has_ignored = ignored_files::has_any(&source.tree, git);
-        let mut kept = Vec::new();
-        if supplier.is_none() || supplier != self.origin {
-            kept = ignored_files::kept(&deployed, &source.tree, git).await?;
-            kept.retain(|file| self.replaced_env_file != Some(path.join(&file.path)));
+        let lacking = ignored_files::lacking(&deployed, tree, git).await?;
+        let path_of = |name: &String| PathBuf::from_iter(answer.query.path.join(name).components());
+        let mut paths = Vec::from_iter(lacking.iter().map(path_of));
+        paths.retain(|path| !self.mounts_variables || self.replaced_env_file.as_ref() != Some(path));
+        if !paths.is_empty() {
+            answer.omission = Some(Omission { paths, reason: "Git ignores them".to_owned() });
         }
-        if let Some(archive) = running.and_then(ProjectArchive::parse).filter(|_| !kept.is_empty()) {
-            let files =
-                Vec::from_iter(kept.iter().filter(|it| it.kind != ProjectFileKind::Directory).cloned());
-            let paths = files.iter().map(|file| PathBuf::from_iter(path.join(&file.path).components()));
-            let omission = Omission { paths: paths.collect(), reason: "Git ignores them".to_owned() };
-            let route = self.route(&format!("{}/content", archive.digest()));
-            let content = context.engine.post_json_lines(route, &DeliveryRequest { files }).await?;
-            // Other users of this computer must not read them.
-            let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir()?;
-            ignored_files::add(&mut source.tree, &kept, &deployed, content.into_reader(), dir.path()).await?;
-            self.checked_out.push(dir);
-            answer.omission = Some(omission).filter(|omission| !omission.paths.is_empty());
+        if !tree.is_empty() {
+            return Ok(false);
         }
-        ensure!(!source.tree.is_empty(), "it does not exist, and its deployed files would be removed");
-        let origin = match (has_ignored, kept.is_empty()) {
-            (true, true) => self.origin.clone(),
-            (false, false) => supplier.clone(),
-            // No directory has supplied all ignored files, or there are none.
-            (true, false) | (false, true) => None,
-        };
-        source.origin = supplier;
-        // Another origin alone must not update a service.
-        if origin != source.origin && (deployed.is_empty() || source.pack()?.files != deployed) {
-            source.origin = origin;
-        }
-        Ok(())
+        ensure!(answer.omission.is_some(), "it does not exist: provide it, or remove its mount");
+        *tree = tree::empty();
+        Ok(deployed.iter().all(|file| file.kind != ProjectFileKind::Directory))
     }
 
     /// Returns the files of the running archive that the commit has, but not this checkout. They are no deletions.

@@ -4,8 +4,6 @@ mod archives;
 mod responses;
 mod transfer;
 
-use std::path::PathBuf;
-
 use ::image::{Auth, Force, LabelFilter, NameFilter, Platform, PruneFilter, PruneScope, Reference, Removed};
 use async_trait::async_trait;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
@@ -110,14 +108,6 @@ impl Images for Daemon {
 
     async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError> {
         Ok(self.engine.archive_base(archive).await?)
-    }
-
-    async fn locate_project_files(
-        &self,
-        archive: &ProjectArchive,
-        files: Vec<json::ProjectFile>,
-    ) -> Result<Vec<PathBuf>, ApiError> {
-        Ok(self.engine.locate_project_files(archive, files).await?)
     }
 
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError> {

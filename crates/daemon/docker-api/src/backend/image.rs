@@ -1,7 +1,5 @@
 //! Images on this host and in registries.
 
-use std::path::PathBuf;
-
 use async_trait::async_trait;
 use builder::{NameFilter, Platform};
 use engine_json as json;
@@ -78,13 +76,6 @@ pub trait Images: Send + Sync + 'static {
 
     /// Returns the lowest layer of a project archive, after copying that archive to this host.
     async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError>;
-
-    /// Returns where this host has some entries of a project archive that any node has.
-    async fn locate_project_files(
-        &self,
-        archive: &ProjectArchive,
-        files: Vec<json::ProjectFile>,
-    ) -> Result<Vec<PathBuf>, ApiError>;
 
     /// Returns the entries of a project archive that any node has.
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError>;

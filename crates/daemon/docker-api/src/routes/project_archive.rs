@@ -1,16 +1,11 @@
 //! Routes for the project archives of stacks, an extension to Docker's API.
 
-use std::os::unix::ffi::OsStringExt as _;
-use std::path::PathBuf;
-
 use authorization::Operation;
 use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::response::IntoResponse as _;
 use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives, ProjectFile};
 use futures_util::future::join_all;
-use futures_util::{StreamExt as _, stream};
 use image_reference::{Digest, ProjectArchive};
 use model::{Node, NodeState};
 
@@ -29,7 +24,6 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Validate, "/drover/stacks/{name}/archives/missing", missing)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}", files)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}/base", base)
-        .post(Permission::Validate, "/drover/stacks/{name}/archives/{digest}/content", content)
         .put(Permission::Write, "/drover/stacks/{name}/archives/{digest}", upload)
         .post(Permission::Inspect, "/drover/volumes/{name}/plan", plan_on_node)
 }
@@ -126,23 +120,6 @@ async fn files(app: App, path: StackPath) -> RouteResult {
 async fn base(app: App, path: StackPath) -> RouteResult {
     let archive = authorized_archive(&app, path)?;
     Ok(respond::ok(&app.backend.archive_base(&archive).await?))
-}
-
-async fn content(app: App, path: StackPath, StackJson(request): StackJson<DeliveryRequest>) -> RouteResult {
-    let archive = authorized_archive(&app, path)?;
-    let places = app.backend.locate_project_files(&archive, request.files).await?;
-    let body = Body::from_stream(stream::iter(places).then(read_entry));
-    Ok(([("content-type", "application/octet-stream")], body).into_response())
-}
-
-/// Returns the content of a file, or the target of a link with a final NUL. It follows no link.
-async fn read_entry(place: PathBuf) -> std::io::Result<Vec<u8>> {
-    if !tokio::fs::symlink_metadata(&place).await?.is_symlink() {
-        return tokio::fs::read(place).await;
-    }
-    let mut target = tokio::fs::read_link(place).await?.into_os_string().into_vec();
-    target.push(0);
-    Ok(target)
 }
 
 async fn upload(app: App, path: StackPath, query: Query, body: Body) -> RouteResult {

@@ -194,6 +194,7 @@ mod tests {
                 Permission::AccessExec => "/exec/{id}/",
                 Permission::Read(_)
                 | Permission::Validate
+                | Permission::ReadVariables
                 | Permission::Renew
                 | Permission::Write
                 | Permission::Administer

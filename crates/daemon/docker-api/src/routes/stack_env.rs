@@ -11,7 +11,7 @@ use crate::{ApiError, respond};
 const PATH: &str = "/drover/stacks/{name}/env";
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Validate, PATH, list).post(Permission::Administer, PATH, update)
+    Routes::default().get(Permission::ReadVariables, PATH, list).post(Permission::Administer, PATH, update)
 }
 
 async fn list(app: App, Name(stack): Name) -> RouteResult {

@@ -41,7 +41,7 @@ async fn plan(
 ) -> RouteResult {
     let request = check_request(request, version)?;
     let output = match observe_and_plan(&app, &stack, &request).await? {
-        Outcome::Incomplete(queries) => StackPlan { queries: Some(queries.client), ..StackPlan::default() },
+        Outcome::Incomplete(queries) => ask_client(queries.client, query.strict_flag("all_queries")?),
         Outcome::Refused(output) => *output,
         Outcome::Planned(mut plan) => {
             add_notes_on_builds(&app, &mut plan).await;
@@ -52,6 +52,16 @@ async fn plan(
         }
     };
     Ok(respond::ok(&output))
+}
+
+/// Refuses a client that does not know the queries, since it would repeat its request without an answer for ever.
+fn ask_client(queries: ClientQueries, knows_all: bool) -> StackPlan {
+    let ClientQueries { data, extra_files, compose_files, .. } = &queries;
+    if knows_all || (data.is_empty() && extra_files.is_empty() && compose_files.is_empty()) {
+        return StackPlan { queries: Some(queries), ..StackPlan::default() };
+    }
+    let text = "the plan needs facts that this client cannot report: deploy with a current client";
+    StackPlan { refusals: vec![text.to_owned()], ..StackPlan::default() }
 }
 
 /// Makes the adoptions of a plan. That has only paths which the user may probe, and volumes of the stack.
@@ -267,4 +277,23 @@ async fn prepare_nodes(app: &App, plan: &Plan) -> Result<(), ApiError> {
         })?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_is_refused_instead_of_getting_a_query_that_it_does_not_know() {
+        let known = ClientQueries { images: ["app".to_owned()].into(), ..ClientQueries::default() };
+        let later = ClientQueries { compose_files: ["a.yaml".to_owned()].into(), ..known.clone() };
+
+        for (queries, knows_all, is_asked) in
+            [(&known, false, true), (&later, true, true), (&later, false, false)]
+        {
+            let plan = ask_client(queries.clone(), knows_all);
+
+            assert_eq!((plan.queries.is_some(), plan.refusals.is_empty()), (is_asked, is_asked));
+        }
+    }
 }

@@ -107,9 +107,11 @@ impl Api {
                 check_read(&request, content)?;
                 restricted_reads::authorize(view, user, route, request)
             }
-            Permission::Validate | Permission::Write | Permission::Renew | Permission::ConnectBuilder => {
-                Ok(request)
-            }
+            Permission::Validate
+            | Permission::ReadVariables
+            | Permission::Write
+            | Permission::Renew
+            | Permission::ConnectBuilder => Ok(request),
             Permission::Build => {
                 crate::routes::image::authorize_tags(user, route, request.uri())?;
                 Ok(request)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use engine_json::{
     DeploymentFacts, FileAction, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile,
-    RiskFinding, ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
+    Risk, RiskFinding, ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
 };
 use image_reference::ProjectArchive;
 
@@ -30,6 +30,7 @@ pub(super) struct Converter<'p, 'a> {
     pub host_files: BTreeSet<u64>,
     pub warnings: Vec<MountMessage>,
     errors: Vec<MountMessage>,
+    kept_files: Vec<MountMessage>,
     risk_facts: DeploymentFacts,
 }
 
@@ -65,6 +66,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             host_files: BTreeSet::new(),
             warnings: Vec::new(),
             errors: Vec::new(),
+            kept_files: Vec::new(),
             risk_facts: DeploymentFacts { host_data: record::host_data(facts), ..DeploymentFacts::default() },
         }
     }
@@ -97,7 +99,14 @@ impl<'p, 'a> Converter<'p, 'a> {
             queries.format = self.planner.view.format().number();
             queries.database_paths = self.database_paths;
         }
-        ProjectFiles { mounts, bindings, host_files: self.host_files, risk_facts: self.risk_facts }
+        let kept_files = MountMessage::lines(self.kept_files);
+        ProjectFiles {
+            mounts,
+            bindings,
+            kept_files,
+            host_files: self.host_files,
+            risk_facts: self.risk_facts,
+        }
     }
 
     fn volume_roots(&self) -> Vec<VolumeRoot<'p>> {
@@ -187,16 +196,10 @@ impl<'p, 'a> Converter<'p, 'a> {
         let is_empty = source.kind == PathKind::Missing && !has_uploaded_files(self.facts, source);
         let content = if is_empty { SourceContent::Empty } else { SourceContent::ReadOnly };
         let packed = self.required_source(source, &source.mount.source, content)?;
-        if let Some(kept) = &packed.omission {
-            let names =
-                format::abridged(kept.paths.iter().map(|path| self.facts.names.relative(path)).collect());
-            let text = format!(
-                "keeping the deployed {}, which Git ignores and this checkout lacks",
-                names.join(", ")
-            );
-            self.warn(source, &format::escape::line(&text));
-        }
         let archive = packed.archive.clone()?;
+        if let Some(lacking) = &packed.omission {
+            self.check_ignored_paths(source, &archive, &lacking.paths);
+        }
         self.use_archive(&archive, &source.mount.source);
         Some(Mount {
             kind: "image".into(),
@@ -206,6 +209,27 @@ impl<'p, 'a> Converter<'p, 'a> {
             image_options: Some(ImageOptions { subpath: ProjectArchive::CONTENT.into() }),
             ..Mount::default()
         })
+    }
+
+    /// Decides on the deployed paths of an upload that Git ignores, and that the checkout lacks.
+    fn check_ignored_paths(&mut self, source: &Source, archive: &str, paths: &[PathBuf]) {
+        let facts = self.facts;
+        let names =
+            format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect()).join(", ");
+        if matches!(facts.running(source), Some(Running::Uploaded(old)) if old.to_string() == archive) {
+            let text = format!("keeping the deployed {names}, which Git ignores and this checkout lacks");
+            self.kept_files.push(MountMessage::new(&source.mount, &text));
+            return;
+        }
+        let text = format!("the deployed {names} would be deleted: Git ignores it, and the upload lacks it");
+        let has_variables =
+            self.planner.has_stored_variables() && paths.iter().any(|it| it.ends_with(".env"));
+        let remedy = if has_variables {
+            "mount ./.env by itself to get the stored variables, or accept to delete it"
+        } else {
+            "provide it in this checkout, make it a secret, or accept to delete it"
+        };
+        self.add_risk(source, RiskFinding::new(Risk::FileConflict, text, remedy));
     }
 
     fn volume_mount(&self, source: &Source, root: &Path, volume: &str, subpath: &Path) -> Option<Mount> {
@@ -336,7 +360,7 @@ fn differences(source: &Path, old: &[ProjectFile], new: &[ProjectFile]) -> BTree
     let mut changes = BTreeMap::new();
     for file in new {
         let earlier = old.remove(&path_of(file));
-        if earlier.is_none_or(|it| ProjectFile { origin: file.origin.clone(), ..it.clone() } != *file) {
+        if earlier != Some(file) {
             changes.insert(path_of(file), earlier.map_or(FileAction::Add, |_| FileAction::Update));
         }
     }

@@ -259,3 +259,47 @@ async fn label_of_former_fallback_archives_is_no_difference() {
 
     assert_eq!(steps(&output), ["keep service shop_web"]);
 }
+
+#[tokio::test]
+async fn ignored_path_that_a_checkout_lacks_is_kept_as_a_single_file_or_refused() {
+    let manager = TestManager::new().await;
+    let first = plan_with(&manager, site("/srv", true, None), &["a"], &[]).await.unwrap();
+    commit(&manager, &first).await.unwrap();
+    let running = first.output.archives.keys().next().unwrap().clone();
+    let other = ProjectArchive::new("shop", Digest::of(b"other")).to_string();
+    let observed = Observations {
+        host_paths: Some(Vec::new()),
+        archives: [(running.clone(), crate::ArchiveStatus::Lost)].into(),
+        ..Observations::default()
+    };
+    let lacking = |archive: &str, risks: &[&str]| {
+        let mut request = site("/srv", true, None);
+        let content = engine_json::SourceContent::ReadOnly;
+        request.project.sources.push(PackedSource {
+            query: engine_json::SourceQuery { path: "/srv/site".into(), content },
+            kind: PathKind::Missing,
+            archive: Some(archive.to_owned()),
+            databases: Vec::new(),
+            omission: Some(from_value(json!({"Paths": ["/srv/site"]})).unwrap()),
+            error: None,
+        });
+        request.project.files.insert(archive.to_owned(), Vec::new());
+        request.accept_risks = risks.iter().map(|risk| (*risk).to_owned()).collect();
+        request
+    };
+
+    for _ in 0..2 {
+        let plan = plan_with(&manager, lacking(&running, &[]), &["a"], &[]).await.unwrap();
+        commit(&manager, &plan).await.unwrap();
+        let line = plan.output.warnings.iter().find(|it| it.contains("keeping the deployed ./site")).unwrap();
+        assert!(!plan.output.repeated.contains(line));
+    }
+    let Outcome::Refused(refused) = outcome(&manager, &lacking(&other, &[]), &observed).await else {
+        panic!("the plan is not refused");
+    };
+    let accepted = outcome(&manager, &lacking(&other, &["file-conflict"]), &observed).await;
+
+    let text = refused.refusals.join("\n");
+    assert!(text.contains("file-conflict: the deployed ./site would be deleted"), "{text}");
+    assert!(matches!(accepted, Outcome::Planned(_)));
+}

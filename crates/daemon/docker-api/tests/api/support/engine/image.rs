@@ -1,7 +1,5 @@
 //! Fake images.
 
-use std::path::PathBuf;
-
 use async_trait::async_trait;
 use builder::Platform;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
@@ -86,14 +84,6 @@ impl Images for FakeEngine {
     }
 
     async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError> {
-        Err(ApiError::not_found(archive.to_string()))
-    }
-
-    async fn locate_project_files(
-        &self,
-        archive: &ProjectArchive,
-        _files: Vec<json::ProjectFile>,
-    ) -> Result<Vec<PathBuf>, ApiError> {
         Err(ApiError::not_found(archive.to_string()))
     }
 
