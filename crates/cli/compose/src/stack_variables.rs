@@ -13,7 +13,7 @@ use crate::yaml::{Node, Value};
 /// The key of the secret that replaces mounts of the file.
 pub const VARIABLES_SECRET: &str = "stack-env";
 
-/// The [`StackVariables::private_group`] of a `.env` that everybody could read. No group has this id. Variables without
+/// The [`StackVariables::env_file_group`] of a `.env` that everybody could read. No group has this id. Variables without
 /// a group come from no `.env`.
 pub const ALL_USERS: u32 = u32::MAX;
 
@@ -75,7 +75,7 @@ impl StoredEnvFile<'_> {
             }
             let Some(rest) = rest else { continue };
             // A directory that never had the file may be one that a web server publishes.
-            if rest != Path::new("") && self.variables.private_group.is_none() {
+            if rest != Path::new("") && self.variables.env_file_group.is_none() {
                 continue;
             }
             let own = PathBuf::from(mount.text_of("target"));
@@ -88,7 +88,7 @@ impl StoredEnvFile<'_> {
             }
             let mut keys =
                 vec![("source", VARIABLES_SECRET.to_owned()), ("target", target.display().to_string())];
-            match self.variables.private_group {
+            match self.variables.env_file_group {
                 Some(ALL_USERS) => {}
                 Some(group) => keys.extend([("mode", "0440".to_owned()), ("gid", group.to_string())]),
                 None => keys.push(("mode", "0440".to_owned())),
@@ -171,7 +171,7 @@ mod tests {
         let values =
             [("A", "$1"), ("LEVEL", "stored")].map(|(name, value)| (name.to_owned(), value.to_owned()));
         let request = LoadRequest {
-            stack_variables: Some(StackVariables { values: values.into(), private_group: Some(33) }),
+            stack_variables: Some(StackVariables { values: values.into(), env_file_group: Some(33) }),
             env_files: env_files.iter().map(Into::into).collect(),
             ..request(&["compose.yaml"])
         };
@@ -253,7 +253,7 @@ secrets: {own: {file: .env}}";
 
     #[test]
     fn variables_from_no_env_file_are_private_and_enter_no_directory() {
-        for (private_group, mount, expected) in [
+        for (env_file_group, mount, expected) in [
             (None, ".:/app", None),
             (None, "./.env:/app/.env", Some(0o440)),
             (Some(ALL_USERS), ".:/app", Some(0o444)),
@@ -261,7 +261,7 @@ secrets: {own: {file: .env}}";
             let file = format!("services: {{a: {{image: x, volumes: ['{mount}']}}}}");
             let host = InMemoryHost::with(&[("compose.yaml", file.as_str()), LOCAL]);
             let values = [("A".to_owned(), "1".to_owned())].into();
-            let stack_variables = Some(StackVariables { values, private_group });
+            let stack_variables = Some(StackVariables { values, env_file_group });
             let request = LoadRequest { stack_variables, ..request(&["compose.yaml"]) };
 
             let stack = load(&request, &host).unwrap().stack("s", &host).unwrap();

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "PascalCase", default)]
 pub struct StackEnv {
     pub variables: BTreeMap<String, String>,
-    /// See [`model::StackVariables::private_group`].
+    /// See [`model::StackVariables::env_file_group`].
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub private_group: Option<u32>,
+    pub env_file_group: Option<u32>,
 }
 
 /// The body of `POST /drover/stacks/{name}/env`.
@@ -23,9 +23,9 @@ pub struct StackEnvUpdate {
     pub unset: BTreeSet<String>,
     /// Set if `set` has the variables of an env file, so that they can replace the `.env` that the stack has read.
     pub is_import: bool,
-    /// See [`model::StackVariables::private_group`].
+    /// See [`model::StackVariables::env_file_group`].
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub private_group: Option<u32>,
+    pub env_file_group: Option<u32>,
 }
 
 impl crate::ignored_fields::RequestBody for StackEnvUpdate {}

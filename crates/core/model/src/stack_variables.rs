@@ -9,8 +9,9 @@ use crate::Invalid;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct StackVariables {
     pub values: BTreeMap<String, String>,
-    /// The group of the imported file, if not everybody could read it. Mounts of the variables are then private too.
-    pub private_group: Option<u32>,
+    /// The group that could read the imported `.env`, and can read mounts of the variables. It is `u32::MAX`, which
+    /// is the id of no group, if everybody could. Absent if the variables come from no `.env`.
+    pub env_file_group: Option<u32>,
 }
 
 impl StackVariables {
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     fn variable(name: &str, value: &str) -> StackVariables {
-        StackVariables { values: [(name.to_owned(), value.to_owned())].into(), private_group: None }
+        StackVariables { values: [(name.to_owned(), value.to_owned())].into(), env_file_group: None }
     }
 
     #[test]

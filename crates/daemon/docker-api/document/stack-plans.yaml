@@ -65,7 +65,7 @@ components:
       description: The stored variables of a stack.
       properties:
         Variables: {type: object, additionalProperties: {type: string}, description: The literal values by name.}
-        PrivateGroup: {type: integer, description: 'The group that could read the imported `.env`, or 4294967295 for everybody. Absent without such a file.'}
+        EnvFileGroup: {type: integer, description: 'The group that could read the imported `.env`, or 4294967295 for everybody. Absent without such a file.'}
 
     StackEnvUpdate:
       type: object
@@ -73,7 +73,7 @@ components:
       properties:
         Set: {type: object, additionalProperties: {type: string}, description: The literal values by name. No name starts with `COMPOSE_`.}
         Unset: {type: array, items: {type: string}, description: 'The names to remove, all of which must exist.'}
-        PrivateGroup: {type: integer, description: 'The group that could read the imported `.env`, or 4294967295 for everybody. Absent without such a file.'}
+        EnvFileGroup: {type: integer, description: 'The group that could read the imported `.env`, or 4294967295 for everybody. Absent without such a file.'}
         IsImport: {type: boolean, description: 'Whether `Set` has a whole env file. Otherwise the first variables of a stack that has read a `.env` are refused.'}
 
     StackRequest:

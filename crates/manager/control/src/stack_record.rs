@@ -164,7 +164,7 @@ mod tests {
     fn record_with_variables_never_expires() {
         let mut view = notation::parse("cluster");
         let variables =
-            Some(model::StackVariables { values: [("A".into(), "1".into())].into(), private_group: None });
+            Some(model::StackVariables { values: [("A".into(), "1".into())].into(), env_file_group: None });
         for stack in 0..=REMOVED_STACKS_MAX {
             let record = StackRecord { variables: variables.clone(), ..StackRecord::new(&stack.to_string()) };
             view.apply(view.index() + 1, notation::NOW, [Change::Put(record.into())]).unwrap();

@@ -51,7 +51,7 @@ fn put(view: &View, stack: &str, variables: StackVariables) -> Change {
 }
 
 fn updated_variables(view: &View, stack: &str, update: &StackEnvUpdate) -> Result<StackVariables, Error> {
-    let StackEnvUpdate { set, unset, is_import, private_group } = update;
+    let StackEnvUpdate { set, unset, is_import, env_file_group } = update;
     check_format(view)?;
     model::check_stack_name(stack)?;
     let mut variables = stored(view, stack).cloned().unwrap_or_default();
@@ -61,7 +61,7 @@ fn updated_variables(view: &View, stack: &str, update: &StackEnvUpdate) -> Resul
         }
     }
     variables.values.extend(set.clone());
-    variables.private_group = private_group.or(variables.private_group);
+    variables.env_file_group = env_file_group.or(variables.env_file_group);
     variables.validate()?;
     if stored(view, stack).is_none() && !is_import {
         check_first_variable(view, stack)?;

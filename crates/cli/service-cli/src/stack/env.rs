@@ -73,8 +73,8 @@ impl Command {
                 let lookup = |name: &str| std::env::var(name).ok();
                 let variables = compose::parse_variables(&file.to_string_lossy(), &bytes, &lookup)?;
                 let stored = if variables.values.is_empty() { None } else { fetch(context, &stack).await? };
-                let private_group = group_to_store(&file, stored.and_then(|it| it.private_group));
-                import(context, &stack, StackVariables { private_group, ..variables }).await
+                let env_file_group = group_to_store(&file, stored.and_then(|it| it.env_file_group));
+                import(context, &stack, StackVariables { env_file_group, ..variables }).await
             }
             Self::Ls { stack, format, quiet } => {
                 let StackEnv { variables, .. } = context.engine.get(route(&stack)).await?;
@@ -115,7 +115,7 @@ fn route(stack: &str) -> Route {
 
 /// Returns the stored variables for a deployment, if the stack has any.
 pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<StackVariables>> {
-    let StackEnv { variables: values, private_group } = match context.engine.get(route(stack)).await {
+    let StackEnv { variables: values, env_file_group } = match context.engine.get(route(stack)).await {
         Ok(stored) => stored,
         // A daemon without the route stores none.
         Err(error) if error.is_not_found() => return Ok(None),
@@ -124,7 +124,7 @@ pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<Stack
         }
         Err(error) => return Err(error.into()),
     };
-    Ok((!values.is_empty()).then_some(StackVariables { values, private_group }))
+    Ok((!values.is_empty()).then_some(StackVariables { values, env_file_group }))
 }
 
 /// Keeps a replaced `.env` out of the images and mounts of a stack, unless Git tracks it, so that every checkout has it.
@@ -200,11 +200,11 @@ async fn import(context: &mut Context, stack: &str, variables: StackVariables) -
         variables.values.into_iter().partition(|(name, _)| StackVariables::is_reserved(name));
     // A program that fails at the start of a pipe leaves the input empty.
     ensure!(!set.is_empty(), "the file has no variables to store");
-    let private_group = variables.private_group;
+    let env_file_group = variables.env_file_group;
     send(
         context,
         stack,
-        &StackEnvUpdate { set, is_import: true, private_group, ..StackEnvUpdate::default() },
+        &StackEnvUpdate { set, is_import: true, env_file_group, ..StackEnvUpdate::default() },
     )
     .await?;
     for name in reserved.keys() {

@@ -7,7 +7,7 @@ messages! {
         id, meta, paths, removed_services, variables;
         deployments: DeploymentRecord { origins, builds, inputs }
     }
-    StackVariables { values, private_group }
+    StackVariables { values, env_file_group }
 }
 
 same!(WrittenPath { service, target, location, source, is_abandoned });

@@ -16,7 +16,7 @@ pub(super) fn routes() -> Routes {
 
 async fn list(app: App, Name(stack): Name) -> RouteResult {
     let variables = app.control()?.stack_variables(&stack).await.map_err(ApiError::without_prefix)?;
-    Ok(respond::ok(&StackEnv { variables: variables.values, private_group: variables.private_group }))
+    Ok(respond::ok(&StackEnv { variables: variables.values, env_file_group: variables.env_file_group }))
 }
 
 async fn update(app: App, Name(stack): Name, Json(update): Json<StackEnvUpdate>) -> RouteResult {
