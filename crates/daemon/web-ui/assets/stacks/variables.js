@@ -13,6 +13,8 @@ import { hasClient, importVariables } from "./stack_actions.js";
 /** @typedef {import("../core/app.js").App} App */
 
 const HIDDEN = "••••••••";
+/** Each read is a record of the audit log. Dialogs reload the page after their own changes. */
+const POLL_INTERVAL_MS = 60 * 60 * 1000;
 const NEXT_DEPLOYMENT = "Services change with the next deployment of the compose files.";
 
 /** @param {string} stack */
@@ -34,7 +36,7 @@ export class VariablesView {
     const { app, stack } = this;
     if (!app.canChange(stack)) return [emptyState("Only those who may deploy this stack can read its variables.")];
     return [
-      loaded(app.resource(envPath(stack)), (/** @type {{ Variables: Record<string, string> }} */ { Variables }) => [
+      loaded(app.resource(envPath(stack), POLL_INTERVAL_MS), (/** @type {{ Variables: Record<string, string> }} */ { Variables }) => [
         notice(`Stored variables replace the .env of the project. ${NEXT_DEPLOYMENT}`),
         this.renderActions(Variables),
         this.renderTable(Variables),
