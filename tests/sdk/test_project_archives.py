@@ -4,10 +4,12 @@ import hashlib
 import io
 import json
 import tarfile
+import tempfile
+from pathlib import Path
 
 from requests import HTTPError
 
-from lab import IMAGE, TestCase, eventually, manager, pack, send, worker
+from lab import IMAGE, TestCase, eventually, manager, pack, send, unpack, worker
 
 ARCHIVES = "/drover/stacks/files/archives"
 REPOSITORY = "project.invalid/files"
@@ -66,6 +68,7 @@ class ProjectArchives(TestCase):
         eventually("it logs", lambda: b"uploaded\n" in send(manager, "GET", "/services/files/logs?stdout=1").content)
         self.assertEqual(missing(), [])
         self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"uploaded\n")])
+        self.assertEqual(send(manager, "GET", f"{path}/base").json()["Layer"], digest(tar))
         self.assertNotIn(identifier, worker.api.images(quiet=True, all=True))
 
     def test_node_returns_the_delivery_plan_of_its_volume(self) -> None:
@@ -78,6 +81,25 @@ class ProjectArchives(TestCase):
 
         actions = {change["Path"]: change["Action"] for change in plan["Changes"]}
         self.assertEqual(actions, {"new": "add", "written": "conflict"})
+
+    def test_node_copies_its_directory_into_a_volume(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "upload").write_bytes(b"content")
+            parameters = {"id": "1" * 24 + "3", "stack": "files", "path": directory}
+
+            send(manager, "POST", "/drover/volumes/files_adopted/adopt", params=parameters)
+
+        self.remove_later(manager.volumes.get("files_adopted"))
+        exported = send(manager, "GET", "/drover/volumes/files_adopted/export").content
+        self.assertEqual(unpack([exported]), {"upload": b"content"})
+
+    def test_stack_without_mounts_adopts_nothing(self) -> None:
+        request = {"Release": {"ID": "0" * 24 + "8", "Services": []}}
+
+        lines = send(manager, "POST", "/drover/stacks/empty/adopt", json=request).text.splitlines()
+
+        self.assertEqual(list(json.loads(lines[-1])), ["Result"])
+        self.assertEqual(manager.volumes.list(filters={"name": "^empty_"}), [])
 
     def test_stack_is_planned_once_its_image_is_resolved_and_deployed_once(self) -> None:
         labels, task = {"com.docker.stack.namespace": "planned"}, {"ContainerSpec": {"Image": "app:1"}}
