@@ -9,7 +9,7 @@ const FILE: &str = "
 services:
   migrate:
     image: busybox
-    command: [sh, -c, 'echo migration $V; ${JOB:-true}']
+    command: [sh, -c, 'echo migration $V; $JOB']
     deploy: {restart_policy: {condition: none}}
   web:
     image: busybox
@@ -30,7 +30,7 @@ fn releases_queue_behind_a_migration_and_have_one_outcome_each() {
     let lab = Lab::start_hiding("release-queue", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
-    let sh = |line: &str| lab.workstation("m1", dir.path(), line);
+    let sh = |line: &str| lab.workstation("m1", dir.path(), &format!("export JOB=true; {line}"));
     sh("git init -q && git add . && git -c user.name=a -c user.email=a@example.com commit -qm a").success();
     let commit = sh("git rev-parse --short=12 HEAD && echo >>compose.yaml").success();
 
