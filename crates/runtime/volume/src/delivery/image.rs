@@ -51,10 +51,16 @@ impl Volumes {
             last.retain(|file| !paths.contains(&file.path));
             last.extend(own);
         }
-        let foreign: BTreeSet<&String> =
-            last.iter().filter(|file| !is_own(file) && !is_directory(file)).map(|file| &file.path).collect();
-        files.retain(|file| !foreign.contains(&file.path));
+        let foreign: BTreeMap<&String, &ProjectFile> = last
+            .iter()
+            .filter(|file| !is_own(file) && !is_directory(file))
+            .map(|file| (&file.path, file))
+            .collect();
+        files.retain(|file| !foreign.contains_key(&file.path));
         mark_possible_data(&mut files, &last);
+        // As unchanged entries they stay in the manifest, also if the application has deleted their files.
+        files.extend(foreign.into_values().cloned());
+        files.sort_by(|one, other| one.path.cmp(&other.path));
         let locate = |path: &str| places[Path::new(path)].clone();
         let delivery =
             Delivery { source, locate: &locate, files: &files, last: &last, on_conflict: OnConflict::Keep };
