@@ -43,9 +43,9 @@ async fn risk_of_a_renamed_database_belongs_to_the_former_service() {
 
 #[tokio::test]
 async fn too_many_project_mounts_are_refused() {
-    let request = json!({"Deployment": {"Mounts": vec![json!({}); 2001]}});
+    let request = json!({"Release": {"ID": "1".repeat(25)}, "Project": {"Mounts": vec![json!({}); 2001]}});
 
-    let response = Host::manager().await.post("/drover/risks", &request).await.json();
+    let response = Host::manager().await.post("/drover/stacks/shop/plan", &request).await.json();
 
-    assert!(response["message"].as_str().unwrap().contains("at most 2000"), "{response}");
+    assert!(response["Refusals"].to_string().contains("at most 2000"), "{response}");
 }
