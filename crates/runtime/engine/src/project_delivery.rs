@@ -21,14 +21,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Deliveries {
-    assigned: watch::Sender<Assigned>,
+    assigned: watch::Sender<Assignments>,
     /// Held during a delivery, so that the tasks of a volume wait for it instead of repeating it.
     in_progress: Mutex<()>,
 }
 
 /// What the managers have decided, by the names of the volumes.
 #[derive(Default, PartialEq, Eq)]
-struct Assigned {
+struct Assignments {
     sources: Labels,
     /// Has only the volumes to which an unproven update brings files.
     accepted_conflicts: BTreeMap<String, bool>,
@@ -37,7 +37,7 @@ struct Assigned {
 impl Engine {
     /// Sets the project archives that the project volumes are to have, and whether updates accept conflicts.
     pub fn set_project_sources(&self, sources: Labels, accepted_conflicts: BTreeMap<String, bool>) {
-        let (assigned, next) = (&self.inner.deliveries.assigned, Assigned { sources, accepted_conflicts });
+        let (assigned, next) = (&self.inner.deliveries.assigned, Assignments { sources, accepted_conflicts });
         if *assigned.borrow() != next {
             assigned.send_replace(next);
         }

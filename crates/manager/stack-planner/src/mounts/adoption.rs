@@ -18,7 +18,7 @@ use super::nodes::node_names;
 use super::volume_source::VolumeSource;
 
 /// What is known about a volume whose source is in a node's own checkout.
-struct Evidence<'a> {
+struct CheckoutState<'a> {
     data: &'a LocalData,
     is_new: bool,
     /// Set if the user wants volumes that have diverged replaced.
@@ -34,7 +34,7 @@ struct Evidence<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum Action {
     /// The files arrive as from any other computer.
     Deliver,
     Adopt,
@@ -46,28 +46,28 @@ enum Verdict {
     Incomplete,
 }
 
-fn decide(evidence: &Evidence<'_>) -> Verdict {
-    let Evidence { data, is_new, replaces, can_run, adopted_at, lacks_files, keeps_database } = *evidence;
+fn decide(state: &CheckoutState<'_>) -> Action {
+    let CheckoutState { data, is_new, replaces, can_run, adopted_at, lacks_files, keeps_database } = *state;
     let has_database = data.database_changed_at.is_some();
     let has_data = has_database || data.has_files && can_run;
     let has_diverged = lacks_files || data.database_changed_at > adopted_at;
     let needs_data = has_data && (is_new || has_diverged);
     if !needs_data {
-        Verdict::Deliver
+        Action::Deliver
     } else if !is_new && keeps_database && !has_database {
-        Verdict::Incomplete
+        Action::Incomplete
     } else if !is_new && !replaces {
-        Verdict::Diverged
+        Action::Diverged
     } else if can_run {
-        Verdict::Adopt
+        Action::Adopt
     } else {
-        Verdict::WrongNode
+        Action::WrongNode
     }
 }
 
 /// A database of the checkout may be a stale copy, also if it was started after the adoption.
-fn remedy(verdict: Verdict, keeps_database: bool, adopt: &str) -> String {
-    if verdict == Verdict::Incomplete {
+fn remedy(action: Action, keeps_database: bool, adopt: &str) -> String {
+    if action == Action::Incomplete {
         "to keep that data, copy it with `drover cp`; otherwise move it out of the project".to_owned()
     } else if keeps_database {
         format!(
@@ -130,7 +130,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             binding.and_then(|it| it.adoption.as_ref()).filter(|it| Path::new(&it.path) == root.path);
         let adopted_at = adoption.and_then(|it| it.completed_at).map(|time| time.0);
         let lacking = self.undelivered_data(root, adopted_at.is_some());
-        let evidence = Evidence {
+        let state = CheckoutState {
             data,
             is_new: root.is_new,
             replaces: project.replaces_volumes,
@@ -141,13 +141,13 @@ impl<'p, 'a> Converter<'p, 'a> {
                 || root.users.iter().any(|user| self.is_database(&user.mount.source)),
         };
         let (name, volume) = (self.facts.names.relative(root.path), &root.volume);
-        match decide(&evidence) {
-            Verdict::Deliver => {}
-            Verdict::Adopt => {
+        match decide(&state) {
+            Action::Deliver => {}
+            Action::Adopt => {
                 self.adopt(root, node, root.path);
                 return false;
             }
-            Verdict::WrongNode => {
+            Action::WrongNode => {
                 let text = format!(
                     "the database in {name} is on node {}, where its services cannot run: let them run there, and change \
                      the node afterwards with `drover volume move`",
@@ -156,7 +156,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 self.refuse(root.source, &text);
                 return false;
             }
-            verdict @ (Verdict::Diverged | Verdict::Incomplete) => {
+            action @ (Action::Diverged | Action::Incomplete) => {
                 let files = if lacking.is_empty() {
                     "a database".to_owned()
                 } else {
@@ -164,7 +164,7 @@ impl<'p, 'a> Converter<'p, 'a> {
                 };
                 let text =
                     format!("{name} on node {} has data that volume {volume} lacks ({files})", node.node);
-                let remedy = remedy(verdict, evidence.keeps_database, &self.command(&["--adopt"]));
+                let remedy = remedy(action, state.keeps_database, &self.command(&["--adopt"]));
                 self.add_risk(root.source, RiskFinding::new(Risk::AbandonedData, text, remedy));
             }
         }
@@ -273,7 +273,7 @@ impl<'p, 'a> Converter<'p, 'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Adopt, Deliver, Diverged, Incomplete, WrongNode};
+    use super::Action::{Adopt, Deliver, Diverged, Incomplete, WrongNode};
     use super::*;
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
             let has = |word: &str| words.split(' ').any(|it| it == word);
             let data =
                 LocalData { has_files: has("upload"), database_changed_at: has("database").then_some(2) };
-            let evidence = Evidence {
+            let state = CheckoutState {
                 data: &data,
                 is_new: has("new"),
                 replaces: has("flag"),
@@ -321,7 +321,7 @@ mod tests {
                 keeps_database: has("live"),
             };
 
-            assert_eq!(decide(&evidence), expected, "{words}");
+            assert_eq!(decide(&state), expected, "{words}");
         }
     }
 }

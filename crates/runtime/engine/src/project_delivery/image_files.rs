@@ -40,7 +40,7 @@ impl Engine {
     async fn deliver_newest_image(&self, name: String, users: Vec<Record>) -> Result<(), Error> {
         let (engine, volume) = (self.clone(), name.clone());
         let due = run_blocking(move || engine.due_image(&volume, users)).await;
-        let Some(DueImage { source, id, target, service }) = due else { return Ok(()) };
+        let Some(PendingImage { source, id, target, service }) = due else { return Ok(()) };
         let _guard = self.inner.deliveries.in_progress.lock().await;
         let engine = self.clone();
         run_blocking(move || {
@@ -67,7 +67,7 @@ impl Engine {
     }
 
     /// Returns the image of the newest user that a volume follows, unless the volume has its files. Blocks.
-    fn due_image(&self, name: &str, mut users: Vec<Record>) -> Option<DueImage> {
+    fn due_image(&self, name: &str, mut users: Vec<Record>) -> Option<PendingImage> {
         let volume = self.volumes().get(name).ok().filter(|volume| volume.options.is_empty())?;
         let last = model::image_source_in(&volume.labels).unwrap_or_default();
         users.sort_by_key(|record| record.created);
@@ -79,11 +79,13 @@ impl Engine {
         })?;
         let source = format!("{repository}{}", record.image_id);
         let is_due = source != last || self.volumes().interrupted_delivery(name).is_some();
-        (is_due && self.examine_mount(record, mount)?.access != VolumeAccess::Exclusive).then(|| DueImage {
-            source,
-            id: record.image_id.clone(),
-            target: mount.target.clone(),
-            service: service_of(record),
+        (is_due && self.examine_mount(record, mount)?.access != VolumeAccess::Exclusive).then(|| {
+            PendingImage {
+                source,
+                id: record.image_id.clone(),
+                target: mount.target.clone(),
+                service: service_of(record),
+            }
         })
     }
 
@@ -94,7 +96,7 @@ impl Engine {
 }
 
 /// An image whose files a volume has yet to get.
-struct DueImage {
+struct PendingImage {
     /// Its repository and its id.
     source: String,
     id: String,

@@ -29,7 +29,7 @@ pub(super) struct Content<'a> {
 }
 
 /// The owner and the permissions of a file.
-struct Access {
+struct Ownership {
     uid: u32,
     gid: u32,
     mode: u32,
@@ -83,7 +83,7 @@ impl<'a> Writer<'a> {
     }
 
     fn copy(&self, file: &ProjectFile, staging: &Root, name: &str) -> io::Result<()> {
-        let (source, Access { uid, gid, mode }) = ((self.content.locate)(&file.path), self.access(file)?);
+        let (source, Ownership { uid, gid, mode }) = ((self.content.locate)(&file.path), self.access(file)?);
         let set_owner =
             || fchownat(staging, name, Some(uid.into()), Some(gid.into()), AtFlags::AT_SYMLINK_NOFOLLOW);
         if file.kind == ProjectFileKind::Symlink {
@@ -100,10 +100,14 @@ impl<'a> Writer<'a> {
 
     /// A file of an image keeps its owner and mode. One of a project gets those of the file that it replaces, or else belongs to
     /// the owner of its folder, unless it is private.
-    fn access(&self, file: &ProjectFile) -> io::Result<Access> {
+    fn access(&self, file: &ProjectFile) -> io::Result<Ownership> {
         if self.content.kind == SourceKind::Image {
             let original = (self.content.locate)(&file.path).symlink_metadata()?;
-            return Ok(Access { uid: original.uid(), gid: original.gid(), mode: original.mode() & 0o7777 });
+            return Ok(Ownership {
+                uid: original.uid(),
+                gid: original.gid(),
+                mode: original.mode() & 0o7777,
+            });
         }
         let replaced = self.listing.stats.get(&file.path).filter(|stat| file_type(stat) == SFlag::S_IFREG);
         let mut folders = Path::new(&file.path).ancestors().skip(1).filter_map(Path::to_str);
@@ -114,13 +118,13 @@ impl<'a> Writer<'a> {
         Ok(match &file.private {
             Some(private) => {
                 let was_private = mode & READABLE_BY_OTHERS == 0;
-                Access { uid: if was_private { uid } else { private.uid }, gid, mode: private.mode }
+                Ownership { uid: if was_private { uid } else { private.uid }, gid, mode: private.mode }
             }
             // Whoever may read an executable file may also run it.
             None if file.kind == ProjectFileKind::Executable => {
-                Access { uid, gid, mode: mode | (mode & 0o444) >> 2 }
+                Ownership { uid, gid, mode: mode | (mode & 0o444) >> 2 }
             }
-            None => Access { uid, gid, mode },
+            None => Ownership { uid, gid, mode },
         })
     }
 
@@ -130,7 +134,7 @@ impl<'a> Writer<'a> {
         if self.content.kind == SourceKind::Project {
             return directory.private.map_or(Ok(()), |private| make_private(&self.root, path, private));
         }
-        let Access { uid, gid, mode } = self.access(directory).map_err(failed("read", &directory.path))?;
+        let Ownership { uid, gid, mode } = self.access(directory).map_err(failed("read", &directory.path))?;
         let entry = Entry { uid, gid, mode, ..self.root.directory_entry(path)? };
         self.root.set_directory_metadata(path, &entry, Owner::FromArchive)
     }
