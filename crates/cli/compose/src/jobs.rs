@@ -7,9 +7,9 @@ use crate::yaml::{Map, Node, Tag, Value};
 
 /// The section in which the files of a project define each name.
 #[derive(Default)]
-pub(crate) struct Sections(BTreeMap<String, &'static str>);
+pub(crate) struct SectionByName(BTreeMap<String, &'static str>);
 
-impl Sections {
+impl SectionByName {
     /// Moves the jobs of a file to its services.
     pub(crate) fn move_jobs(&mut self, file: &mut Node) -> Result<(), Problem> {
         for section in ["services", "jobs"] {

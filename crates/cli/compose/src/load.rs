@@ -18,7 +18,7 @@ use crate::build::{self, BuildMode};
 use crate::env_file::{self, Assignments, Format};
 use crate::host::{Boundary, HostEnvironment, ReferencedAt, is_missing, read};
 use crate::interpolation::Interpolation;
-use crate::jobs::Sections;
+use crate::jobs::SectionByName;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, merge};
 use crate::normalize::{is_capitalized_boolean, normalize};
@@ -97,7 +97,7 @@ struct Loader<'a> {
     ports: PortBudget,
     diagnostics: Diagnostics,
     bases: Bases,
-    sections: Sections,
+    section_by_name: SectionByName,
     profiles: Profiles,
     stored_env_file: Option<StoredEnvFile<'a>>,
     project_env_file: PathBuf,
@@ -124,7 +124,7 @@ impl<'a> Loader<'a> {
             ports: PortBudget::default(),
             diagnostics: Diagnostics::default(),
             bases: Bases::default(),
-            sections: Sections::default(),
+            section_by_name: SectionByName::default(),
             profiles: Profiles::default(),
             project_env_file: dir.join(StackInput::PROJECT_ENV_FILE),
             env_files: EnvFiles::default(),
@@ -214,9 +214,9 @@ impl<'a> Loader<'a> {
         let mut merged: Option<Node> = None;
         for mut node in yaml::parse(&name, &text, &self.budget)? {
             match referenced_at {
-                None => self.sections.move_jobs(&mut node)?,
+                None => self.section_by_name.move_jobs(&mut node)?,
                 // The names of a file that is only extended are not those of the project.
-                Some(_) => Sections::default().move_jobs(&mut node)?,
+                Some(_) => SectionByName::default().move_jobs(&mut node)?,
             }
             if self.request.builds == BuildMode::Skip {
                 build::sections(&mut node).for_each(|build| build.value = Value::Map(yaml::Map::new()));

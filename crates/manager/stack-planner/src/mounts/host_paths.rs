@@ -93,9 +93,9 @@ impl<'p> Converter<'p, '_> {
         // The application changes the other files of a written path too.
         let mut code =
             Vec::from_iter(own_files.iter().copied().filter(|file| !is_written || is_tracked(file)));
-        let edits = self.edits(source, host, own_files, !is_written);
+        let changed = self.changed_host_files(source, host, own_files, !is_written);
         // It may also rewrite a tracked file at each start, whose time then is no sign of an edit.
-        if is_written && !edits.files.iter().any(|file| is_tracked(file)) {
+        if is_written && !changed.files.iter().any(|file| is_tracked(file)) {
             code.clear();
         }
         let mut is_outdated = false;
@@ -108,7 +108,7 @@ impl<'p> Converter<'p, '_> {
             is_outdated |=
                 code.iter().any(|file| plan.changed_at.get(&file.path).is_some_and(|it| *it > started_at));
             if !is_own(&node)
-                && let Some(reason) = self.difference(source, &edits, plan)
+                && let Some(reason) = self.difference(source, &changed, plan)
             {
                 self.add_risk(source, lost_edit(host, &reason));
                 break;
@@ -135,13 +135,13 @@ impl<'p> Converter<'p, '_> {
     }
 
     /// Leaves out what the last deployment has had too, and records the files for the next one.
-    fn edits<'f>(
+    fn changed_host_files<'f>(
         &mut self,
         source: &Source,
         host: &Path,
         mut files: Vec<&'f ProjectFile>,
         is_unwritten: bool,
-    ) -> Edits<'f> {
+    ) -> ChangedFiles<'f> {
         files.retain(|it| it.kind != ProjectFileKind::Directory && it.git_status != Some(GitStatus::Ignored));
         let record = self.planner.view.stack_record(self.planner.stack);
         let earlier = record.and_then(|record| record.deployments.input_of(&source.mount.service));
@@ -156,25 +156,30 @@ impl<'p> Converter<'p, '_> {
             files.iter().copied().partition(|it| is_tracked(it));
         let has_git = !tracked.is_empty();
         match (is_unchanged(&files), has_git && is_unchanged(&tracked)) {
-            (true, _) => Edits { files: Vec::new(), may_delete: false },
-            (false, true) => Edits { files: untracked, may_delete: false },
+            (true, _) => ChangedFiles { files: Vec::new(), may_delete: false },
+            (false, true) => ChangedFiles { files: untracked, may_delete: false },
             // Without Git, nothing tells a deleted file from one that the application has written.
-            (false, false) => Edits { files, may_delete: has_git || is_unwritten },
+            (false, false) => ChangedFiles { files, may_delete: has_git || is_unwritten },
         }
     }
 
     /// Returns the words that say which edits a node lacks.
-    fn difference(&mut self, source: &Source, edits: &Edits<'_>, plan: &DeliveryPlan) -> Option<String> {
-        if !plan.error.is_empty() && (edits.may_delete || !edits.files.is_empty()) {
+    fn difference(
+        &mut self,
+        source: &Source,
+        changed: &ChangedFiles<'_>,
+        plan: &DeliveryPlan,
+    ) -> Option<String> {
+        if !plan.error.is_empty() && (changed.may_delete || !changed.files.is_empty()) {
             return Some(format!("which cannot be compared with your files: {}", plan.error));
         }
         let differing =
             plan.changes.iter().filter(|it| matches!(it.action, FileAction::Add | FileAction::Conflict));
         let differing = BTreeSet::from_iter(differing.map(|it| &it.path));
         let mut names =
-            Vec::from_iter(edits.files.iter().map(|it| &it.path).filter(|it| differing.contains(it)));
+            Vec::from_iter(changed.files.iter().map(|it| &it.path).filter(|it| differing.contains(it)));
         let (root, request) = (&source.mount.source, self.planner.request);
-        if edits.may_delete && !plan.extra_files.is_empty() {
+        if changed.may_delete && !plan.extra_files.is_empty() {
             let Some(deleted) = request.project.deleted_files.get(root) else {
                 let query = self.planner.queries.client.extra_files.entry(root.clone()).or_default();
                 query.extend(plan.extra_files.iter().cloned());
@@ -190,7 +195,7 @@ impl<'p> Converter<'p, '_> {
 }
 
 /// What may have changed in a source since the last deployment.
-struct Edits<'f> {
+struct ChangedFiles<'f> {
     files: Vec<&'f ProjectFile>,
     may_delete: bool,
 }
