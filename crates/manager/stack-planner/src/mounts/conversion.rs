@@ -214,8 +214,7 @@ impl<'p, 'a> Converter<'p, 'a> {
     /// Decides on the deployed paths of an upload that Git ignores, and that the checkout lacks.
     fn check_ignored_paths(&mut self, source: &Source, archive: &str, paths: &[PathBuf]) {
         let facts = self.facts;
-        let names =
-            format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect()).join(", ");
+        let names = facts.names.listed(paths);
         if matches!(facts.running(source), Some(Running::Uploaded(old)) if old.to_string() == archive) {
             let text = format!("keeping the deployed {names}, which Git ignores and this checkout lacks");
             self.kept_files.push(MountMessage::new(&source.mount, &text));

@@ -188,9 +188,9 @@ impl<'p> Converter<'p, '_> {
             names.extend(plan.extra_files.iter().filter(|name| deleted.contains(*name)));
         }
         let path = |name: &String| if source.kind == PathKind::File { root.clone() } else { root.join(name) };
-        let names =
-            format::abridged(names.into_iter().map(|it| self.facts.names.relative(&path(it))).collect());
-        (!names.is_empty()).then(|| format!("where your edit of {} cannot arrive", names.join(", ")))
+        let paths = Vec::from_iter(names.into_iter().map(path));
+        (!paths.is_empty())
+            .then(|| format!("where your edit of {} cannot arrive", self.facts.names.listed(&paths)))
     }
 }
 

@@ -41,6 +41,11 @@ impl Names {
         format!("{prefix}{}", suffix.display())
     }
 
+    /// Returns the first [relative](Self::relative) paths, separated by commas.
+    pub(super) fn listed(&self, paths: &[impl AsRef<Path>]) -> String {
+        format::abridged(paths.iter().map(|path| self.relative(path.as_ref())).collect()).join(", ")
+    }
+
     /// Returns the end of a path that other checkouts have too.
     pub(super) fn suffix<'p>(&self, path: &'p Path) -> &'p Path {
         self.in_home(path).unwrap_or_else(|| self.split(path).1)

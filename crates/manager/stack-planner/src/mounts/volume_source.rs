@@ -51,7 +51,7 @@ pub(super) fn change_lines(
         }
     }
     if !skipped.is_empty() {
-        lines.push(format!("skipped {}, where the application has its data", listed(facts, &skipped)));
+        lines.push(format!("skipped {}, where the application has its data", facts.names.listed(&skipped)));
     }
     lines.iter().map(|line| format::escape::line(line).into_owned()).collect()
 }
@@ -85,8 +85,8 @@ impl Converter<'_, '_> {
         let content = if is_new { SourceContent::NewVolume } else { SourceContent::ExistingVolume };
         let packed = self.required_source(source, root, content)?;
         if let Some(Omission { paths, reason }) = &packed.omission {
-            let names = format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect());
-            self.warn(source, &format!("the files in {} are not uploaded: {reason}", names.join(", ")));
+            let names = facts.names.listed(paths);
+            self.warn(source, &format!("the files in {names} are not uploaded: {reason}"));
         }
         let mut chosen = VolumeSource {
             is_missing: packed.kind == PathKind::Missing,
@@ -241,7 +241,7 @@ fn file_conflict(facts: &Facts, mount: &ProjectMount, paths: &[&PathBuf], copied
     let [overwrite, take] = [[&local, &remote], [&remote, &local]].map(|[from, to]| {
         problem::command_line(["drover", "cp", format!("{from}{content}").as_str(), to.as_str()])
     });
-    let names = listed(facts, paths);
+    let names = facts.names.listed(paths);
     RiskFinding::new(
         Risk::FileConflict,
         format!(
@@ -254,16 +254,12 @@ fn file_conflict(facts: &Facts, mount: &ProjectMount, paths: &[&PathBuf], copied
 }
 
 fn local_database(facts: &Facts, paths: &[&PathBuf]) -> RiskFinding {
-    let names = listed(facts, paths);
+    let names = facts.names.listed(paths);
     RiskFinding::new(
         Risk::LocalDatabase,
         format!("it would start on a copy of the database in {names} of this computer, with its passwords"),
         "to start empty, move it out of the project for this deployment",
     )
-}
-
-fn listed(facts: &Facts, paths: &[&PathBuf]) -> String {
-    format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect()).join(", ")
 }
 
 /// Returns the sources that are mounted where the usual images keep a database.
