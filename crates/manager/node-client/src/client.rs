@@ -7,6 +7,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use dispatcher::Dispatcher;
 use engine_json::ErrorBody;
+use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -14,6 +15,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use model::NodeId;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use store::View;
 
@@ -112,6 +114,21 @@ impl NodeClient {
     ) -> Result<Bytes, Error> {
         let timeout = self.timeout(timeout);
         let response = async { read(self.call(node, Method::GET, path, Body::empty()).await?).await };
+        tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
+    }
+
+    /// Sends a JSON document, and reads the one of the response.
+    pub(crate) async fn post<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        path: &str,
+        document: &(impl Serialize + Sync),
+        timeout: Duration,
+    ) -> Result<T, Error> {
+        let json = serde_json::to_vec(document).expect("the keys of a request are text");
+        let request = Request::post(path).header(CONTENT_TYPE, "application/json").body(Body::from(json));
+        let timeout = self.timeout(timeout);
+        let response = async { read_json(self.call_with(node, request).await?).await };
         tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
     }
 

@@ -3,13 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::body::Body;
 use engine_json::{NodePathsRequest, PathStatus};
-use http::Request;
-use http::header::CONTENT_TYPE;
 use model::NodeId;
 
-use crate::client::read_json;
 use crate::{Error, NodeClient};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,11 +17,6 @@ impl NodeClient {
         node: NodeId,
         paths: Vec<String>,
     ) -> Result<BTreeMap<String, PathStatus>, Error> {
-        let body = Body::from(serde_json::json!(NodePathsRequest { paths }).to_string());
-        let request =
-            Request::post("/drover/host-paths/node").header(CONTENT_TYPE, "application/json").body(body);
-        let response = async { read_json(self.call_with(node, request).await?).await };
-        let timeout = self.timeout(TIMEOUT);
-        tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
+        self.post(node, "/drover/host-paths/node", &NodePathsRequest { paths }, TIMEOUT).await
     }
 }
