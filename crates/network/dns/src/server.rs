@@ -27,6 +27,8 @@ use crate::{HealthCheck, LookupResult, QueryKind, Upstream, Zone, look_up};
 const FORWARDED_PER_CONTAINER_MAX: usize = 128;
 /// The time to live of answers without the address of a task, the same as Docker's.
 const TTL_SECONDS: u32 = 600;
+/// The name of the host. `/etc/hosts` has it too, but programs such as nginx ask only the server.
+const HOST_NAME: &str = "host.docker.internal";
 
 /// The configuration of forwarding.
 #[derive(Debug, Clone)]
@@ -64,6 +66,8 @@ pub struct Client {
     /// The addresses of a task on overlays.
     pub addresses: Vec<Ipv4Addr>,
     pub health_check: Option<HealthCheck>,
+    /// The address at which the container reaches the host.
+    pub host_gateway: Option<Ipv4Addr>,
 }
 
 impl Client {
@@ -79,6 +83,20 @@ impl Client {
     ) -> Option<LookupResult> {
         let address = own_address(zones, self.stack.as_deref(), &self.addresses, &question.name, sender)?;
         (question.kind == QueryKind::Address).then(|| LookupResult::Addresses(vec![address]))
+    }
+
+    /// Resolves a name in the zones. An alias there takes precedence over the name of the host.
+    fn look_up(&self, zones: &[Arc<Zone>], question: &ClientQuery, seed: u64) -> LookupResult {
+        let result = look_up(zones, self.stack.as_deref(), &question.name, question.kind, seed);
+        let is_host = result == LookupResult::NotFound
+            && question.name.trim_end_matches('.').eq_ignore_ascii_case(HOST_NAME);
+        match self.host_gateway {
+            Some(address) if is_host && question.kind == QueryKind::Address => {
+                LookupResult::Addresses(vec![address])
+            }
+            Some(_) if is_host => LookupResult::NoData,
+            Some(_) | None => result,
+        }
     }
 }
 
@@ -297,7 +315,7 @@ impl Resolver {
         let zones = client.zones(&all_zones);
         let result = linked
             .or_else(|| client.own_answer(&zones, question, sender))
-            .unwrap_or_else(|| look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed));
+            .unwrap_or_else(|| client.look_up(&zones, question, seed));
         let ttl_seconds = self.record_answer(&zones, &result);
         drop((zones, all_zones));
         question.encode_answer(&result, ttl_seconds).inspect(|_| self.record_success(served, question))

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,7 +15,9 @@ use dns::{Client, Server, Upstream, Zone};
 use engine::{DnsDefaults, NetworkLink};
 use engine_json::{NetworkService, NetworkTask, container_id};
 use model::{Attachment, NetworkId, PortSpec};
-use network::{AttachmentStatus, Network, ProcessList, RESOLVER, Resolver, ResolverSockets};
+use network::{
+    AttachmentStatus, LocalAttachmentStatus, Network, ProcessList, RESOLVER, Resolver, ResolverSockets,
+};
 
 use crate::NetworkError;
 
@@ -199,20 +201,39 @@ impl DnsServer {
         let local = self.network.local_attachment(id).unwrap_or_default();
         let has_default_route = attached.bridge_address.is_some() || local.default_route_network.is_some();
         let upstream = upstream(&resolver.servers, &self.defaults.nameservers, has_default_route);
+        let host_gateway = self.host_gateway(attached, &local);
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
         let locals = local.interfaces.into_iter().map(|interface| interface.network);
         let stack = self.lock_stacks().get(id).cloned();
         let addresses = attached.overlays.iter().map(|overlay| overlay.address).collect();
         let health_check =
             Some(dns::HealthCheck { processes: (self.processes)(id), variable: PROBE_VARIABLE });
-        Client { networks: overlays.chain(locals).collect(), stack, upstream, addresses, health_check }
+        Client {
+            networks: overlays.chain(locals).collect(),
+            stack,
+            upstream,
+            addresses,
+            health_check,
+            host_gateway,
+        }
+    }
+
+    /// Returns the IPv4 address of `--host-gateway-ip`, or else the gateway of a container.
+    fn host_gateway(&self, attached: &AttachmentStatus, local: &LocalAttachmentStatus) -> Option<Ipv4Addr> {
+        let configured = self.defaults.host_gateway.iter().find_map(|address| match address {
+            IpAddr::V4(address) => Some(*address),
+            IpAddr::V6(_) => None,
+        });
+        let egress =
+            local.interfaces.iter().find(|it| Some(&it.network) == local.default_route_network.as_ref());
+        configured.or(attached.interface.as_ref().map(|it| it.gateway)).or(egress.map(|it| it.gateway))
     }
 
     pub(crate) fn failed_lookups(&self) -> Vec<dns::FailedLookup> {
         self.server.failed_lookups()
     }
 
-    pub(crate) fn answer_lifetime(&self, address: std::net::Ipv4Addr) -> std::time::Duration {
+    pub(crate) fn answer_lifetime(&self, address: Ipv4Addr) -> std::time::Duration {
         self.server.answer_lifetime(address)
     }
 

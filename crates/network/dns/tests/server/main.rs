@@ -45,6 +45,22 @@ async fn names_resolve_over_udp_and_tcp() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn host_docker_internal_is_the_gateway_unless_it_is_an_alias() {
+    let (server, name) = (server(), "host.docker.internal");
+    server.put_zone("n1", Zone::new("front", &[], &[support::member(name, 9)]));
+    let plain = Container::serve(&server, "c1", &[], Upstream::Disabled);
+    let with_alias = Container::serve(&server, "c2", &["n1"], Upstream::Disabled);
+
+    let gateway = plain.ask_udp("Host.Docker.Internal.", RecordType::A).unwrap();
+    let ipv6 = plain.ask_udp(name, RecordType::AAAA).unwrap();
+    let alias = with_alias.ask_udp(name, RecordType::A).unwrap();
+
+    assert_eq!(gateway.addresses(), [Ipv4Addr::new(172, 31, 0, 1)]);
+    assert_eq!((ipv6.code(), ipv6.addresses().len()), (ResponseCode::NoError, 0));
+    assert_eq!(alias.addresses(), [Ipv4Addr::new(10, 0, 2, 9)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn address_order_varies_between_responses() {
     let server = server();
     server.put_zone("n1", back(3));

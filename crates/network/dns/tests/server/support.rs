@@ -277,5 +277,12 @@ pub fn resident_bytes() -> usize {
 /// Returns the settings of a container that is not a task.
 pub fn client(networks: &[&str], upstream: Upstream) -> Client {
     let networks = networks.iter().map(|network| (*network).to_owned()).collect();
-    Client { networks, stack: None, addresses: Vec::new(), health_check: None, upstream }
+    Client {
+        networks,
+        stack: None,
+        addresses: Vec::new(),
+        health_check: None,
+        host_gateway: Some(Ipv4Addr::new(172, 31, 0, 1)),
+        upstream,
+    }
 }

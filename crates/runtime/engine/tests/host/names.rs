@@ -29,6 +29,7 @@ impl engine::ContainerDns for TestDns {
             stack: None,
             addresses: Vec::new(),
             health_check: None,
+            host_gateway: None,
             upstream: Upstream::Disabled,
         };
         if self.server.replace(container, client.clone()) {
