@@ -22,6 +22,11 @@ two: { <<: [*x, *z], d: 4 }
 }
 
 #[test]
+fn alias_is_a_key_if_a_space_precedes_the_colon() {
+    assert_eq!(to_yaml("a: &key b\n*key : c"), to_yaml("a: b\nb: c"));
+}
+
+#[test]
 fn positions_match_the_source_text() {
     let nodes = read("a:\n  b: [1, two]\n").unwrap();
     let items = nodes[0].get("a").unwrap().get("b").unwrap().items();
