@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use archive::mirror::{Pass, Writers};
 use engine_json::{FileAction, GitStatus, ProjectFile};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use volume::{CreateOptions, Delivery, Error, ImageDelivery, OnConflict, TransferPass, VolumeId, Volumes};
 
 use crate::support::Host;
@@ -158,6 +159,41 @@ fn full_disk_changes_no_file() {
     fs::write(filler, "").unwrap();
     deliver(&volumes, &first, &second).unwrap();
     assert_eq!(contents(&data), ["a=2"]);
+}
+
+#[test]
+fn interrupted_delivery_is_completed_after_a_restart() {
+    let host = Host::new();
+    let (first, second) = (version(&host, "first", "a=1 b=1 old=1"), version(&host, "second", "a=2 b=2 c=2"));
+    let volumes = host.open();
+    let data = create(&volumes, &first);
+    let busy = data.join("b");
+    // A mount point cannot be replaced, so the writer stops between two files.
+    let locate = |path: &str| {
+        if path == "b" {
+            mount(Some(busy.as_path()), busy.as_path(), None::<&str>, MsFlags::MS_BIND, None::<&str>)
+                .unwrap();
+        }
+        second.content.join(path)
+    };
+    let (files, last) = (&second.files, &first.files);
+    let delivery =
+        Delivery { source: second.name, locate: &locate, files, last, on_conflict: OnConflict::Fail };
+    volumes.deliver("data", delivery).unwrap_err();
+    umount2(busy.as_path(), MntFlags::MNT_DETACH).unwrap();
+    assert_eq!(contents(&data), ["a=2", "b=1"]);
+    // A daemon that is killed leaves its staged files too.
+    write(&data.join(".drover-delivery/1"), "2");
+    drop(volumes);
+
+    let volumes = host.open();
+    assert_eq!(volumes.interrupted_delivery("data").as_deref(), Some("second"));
+    deliver_with(OnConflict::Fail, &volumes, &first, &second).unwrap();
+
+    assert_eq!(contents(&data), ["a=2", "b=2", "c=2"]);
+    assert_eq!(volumes.interrupted_delivery("data"), None);
+    deliver_with(OnConflict::Fail, &volumes, &second, &first).unwrap();
+    assert_eq!(contents(&data), ["a=1", "b=1", "old=1"]);
 }
 
 #[test]
