@@ -33,6 +33,9 @@ pub(super) fn deploy_without_env_file(lab: &Lab, runner: Runner<'_>) {
         lab.drover("m1", &format!("service inspect --format {format} {STACK}_web")).success()
     };
     fs::create_dir(&project).unwrap();
+    // `env_file` would show this variable of production in each deployment of the preview.
+    as_administrator("drover stack env set notes API_KEY=production").success();
+    runner.run("preview", "drover stack env ls notes").fails_with(&["concerns the stack"]);
     fs::write(project.join("compose.yaml"), FILE).unwrap();
     fs::write(project.join(".env"), "DB_PASSWORD='a$b c'\n").unwrap();
     let from_file = deployed_environment();
@@ -54,5 +57,5 @@ pub(super) fn deploy_without_env_file(lab: &Lab, runner: Runner<'_>) {
 
     runner.run("preview", &format!("drover stack config {STACK}")).prints(&["db://$$new"]);
     assert_eq!(deployed_environment(), r#"["DB_PASSWORD=$new","URL=db://$new"]"#);
-    as_administrator("drover stack rm shop").success();
+    as_administrator("drover stack rm shop; drover stack env unset notes API_KEY").success();
 }
