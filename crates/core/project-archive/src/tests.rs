@@ -42,6 +42,21 @@ fn format_never_changes() {
     );
 }
 
+/// Version 0.1.0 has this digest too, so a deployment at the held format 6 restarts no service for a private file.
+#[test]
+fn format_6_never_changes_with_private_files_and_statuses() {
+    let dir = tempfile::tempdir().unwrap();
+    let tree: Tree = tree::empty().into_iter().chain([file(&dir, "key", "one", 0o600)]).collect();
+    let statuses = tree.keys().cloned().zip([GitStatus::Tracked, GitStatus::Ignored]).collect();
+
+    let packed = Source { statuses, origin: Some("a".into()), is_format_6: true, ..source(tree) }.pack();
+
+    assert_eq!(
+        packed.unwrap().archive.digest().hex(),
+        "a1eb4a0936232e7409e643837582e078bdd24a00d63ad47a1a02cfffc12be29a"
+    );
+}
+
 #[test]
 fn git_status_of_each_entry_is_kept() {
     use engine_json::GitStatus::{Ignored, Tracked, Untracked};
