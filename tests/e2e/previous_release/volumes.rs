@@ -8,13 +8,24 @@ use crate::support::{Client, Lab, Load, Service, drover, eventually, fetch_from_
 
 const PORT: u16 = 8080;
 const FAST: &str = "--stop-signal SIGKILL --update-monitor 100ms";
+const SITE_FILE: &str = "
+services:
+  web:
+    image: busybox
+    command: sleep 999
+    stop_signal: SIGKILL
+    volumes: ['./html:/html:ro']
+    deploy: {mode: global, update_config: {monitor: 100ms}}
+";
 
 #[test]
 fn volumes_stay_where_they_are_and_are_protected_afterwards() {
     let release = PreviousRelease::from_environment();
     let lab = start_lab("previous-volumes", 1, 1, &release.binary);
     let client = Client { lab: &lab, host: "m1", program: "drover" };
-    create_services(Client { program: release.binary.to_str().unwrap(), ..client });
+    let previous_client = Client { program: release.binary.to_str().unwrap(), ..client };
+    create_services(previous_client);
+    let deploy_site = create_site(previous_client);
     let containers = lab.all_containers();
     let placement = nodes_by_slot(&lab, "web");
     let load = Load::start_reconnecting(&lab.addresses(&lab.hosts()), PORT);
@@ -25,6 +36,16 @@ fn volumes_stay_where_they_are_and_are_protected_afterwards() {
     client.wait_for_output("volume ls --all-nodes", "db.1.anonymous");
     println!("{}", load.stop().assert_no_failures());
     assert_eq!(lab.all_containers(), containers);
+
+    // The host path with a fallback archive stays a host path, so new tasks see what the host writes there.
+    client.run(&deploy_site).success();
+    assert_eq!(lab.all_containers(), containers);
+    fs::write(lab.host_dir("m1").join("site/html/page"), "renewed").unwrap();
+    client.run("service update --force site_web").success();
+    for host in lab.hosts() {
+        lab.sh(host, "drover exec $(drover ps -q --filter name=site_web | head -n 1) cat /html/page")
+            .prints(&["renewed"]);
+    }
 
     // No client knows of what the services have relied on.
     lab.docker("m1", "service update --quiet --force web").success();
@@ -63,6 +84,22 @@ fn create_services(client: Client) {
         let nodes = nodes_by_slot(lab, service);
         assert!(nodes.iter().any(|it| it.ends_with("m1")) && nodes.iter().any(|it| it.ends_with("w1")));
     }
+}
+
+/// Deploys a read-only directory that all nodes have, which becomes a host path with a fallback archive. Returns the command.
+fn create_site(client: Client) -> String {
+    let directory = client.lab.host_dir("m1").join("site");
+    fs::create_dir_all(directory.join("html")).unwrap();
+    fs::write(directory.join("html/page"), "deployed").unwrap();
+    fs::write(directory.join("compose.yaml"), SITE_FILE).unwrap();
+    let directory = directory.display();
+    let deploy =
+        format!("stack deploy --detach=false --resolve-image changed -c {directory}/compose.yaml site");
+
+    client.run(&deploy).success();
+
+    client.run("service inspect site_web").prints(&["drover.project.fallbacks"]);
+    deploy
 }
 
 fn nodes_by_slot(lab: &Lab, service: &str) -> Vec<String> {
