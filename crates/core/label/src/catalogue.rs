@@ -527,9 +527,6 @@ catalogue! {
     PROJECT_SOURCE = set_by_drover!("drover.project.source", Volume, V5,
         Type::Text("the name of a project archive, or `empty`"), "empty",
         "on a [project volume](../deploy/storage.md#project-volumes): the archive with its files");
-    PROJECT_ADOPTED = set_by_drover!("drover.project.adopted", Volume, V7,
-        Type::Text("seconds since 1970"), "1700000000",
-        "on a project volume: the time at which it has [adopted the data of its node](../start/from-compose.md)");
     IMAGE_SOURCE = set_by_drover!("drover.image.source", Volume, V7,
         Type::Text("`build`, or the image that was last delivered"), "build",
         "on a volume that [follows a built image](../deploy/storage.md#files-of-built-images)");

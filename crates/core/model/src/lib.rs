@@ -160,8 +160,8 @@ pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReference
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
 pub use mount::{
-    BindOptions, EMPTY_PROJECT_SOURCE, Mount, MountKind, TmpfsOptions, VolumeOptions, adoption_time_in,
-    image_source_in, project_source_in,
+    BindOptions, EMPTY_PROJECT_SOURCE, Mount, MountKind, TmpfsOptions, VolumeOptions, image_source_in,
+    project_source_in,
 };
 pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};

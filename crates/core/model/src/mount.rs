@@ -15,11 +15,6 @@ pub fn image_source_in(labels: &Labels) -> Option<&str> {
     label::IMAGE_SOURCE.text_in(labels)
 }
 
-/// Returns the time at which a volume with these labels has adopted the data of its node, in seconds since 1970.
-pub fn adoption_time_in(labels: &Labels) -> Option<i64> {
-    label::PROJECT_ADOPTED.text_in(labels)?.parse().ok()
-}
-
 /// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {

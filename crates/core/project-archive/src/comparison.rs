@@ -3,9 +3,12 @@
 //! A file of the volume is *written* if it has neither the content of the last delivery nor that of the project. Written files
 //! are never replaced or removed. Owners and permissions do not count, since many entry points set them.
 //!
-//! The last delivery is described by a *manifest*: the files that deliveries have really put in the volume. An *adopted*
-//! file counts as a delivery of the checkout from which it was copied, and as written for any other. The archives of that
-//! checkout have it as an *original*, which only takes a delivered replacement back.
+//! The last delivery is described by a *manifest*: the files that deliveries have really put in the volume.
+//!
+//! The archives of an adopted checkout have its adopted files as *originals*, and the first delivery records them in the manifest.
+//! An adopted file that the manifest lists may be replaced only by that checkout, counts as written for any other, and is never
+//! deleted; an original in an archive only takes a delivered replacement back. An adopted file that the manifest does not list is
+//! written. So whatever can be replaced can be rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +27,6 @@ pub enum VolumeEntry {
     File(String),
     /// A symbolic link whose target has this digest.
     Symlink(String),
-    /// A file or link that is unchanged since the adoption of the volume, and that neither side has.
-    Adopted,
     /// Anything else, or a file that cannot be one of the project.
     Other,
 }
@@ -49,8 +50,7 @@ impl VolumeEntry {
 /// if it is unknown.
 pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFiles) -> Vec<FileChange> {
     let origin = project.first().and_then(|file| file.origin.as_deref());
-    let [last, project] =
-        [last, project].map(|files| files.iter().map(|file| (file.path.as_str(), file)).collect());
+    let [last, project] = [last, project].map(by_path);
     let mut comparison = Comparison { last, project, origin, volume, written_folders: BTreeSet::new() };
     comparison.written_folders = comparison.find_written_folders();
     let paths: BTreeSet<&str> = comparison.last.keys().chain(comparison.project.keys()).copied().collect();
@@ -70,42 +70,45 @@ pub fn next_manifest(
 ) -> Vec<ProjectFile> {
     let actions: BTreeMap<&str, FileAction> =
         changes.iter().map(|it| (it.path.as_str(), it.action)).collect();
-    let is_skipped = |file: &ProjectFile| actions.get(file.path.as_str()) == Some(&FileAction::Skip);
-    let is_left =
-        |file: &ProjectFile| !actions.contains_key(file.path.as_str()) && volume.contains_key(&file.path);
-    let kept = last.iter().filter(|file| is_skipped(file) || is_left(file));
-    let mut manifest: Files<'_> = kept.map(|file| (file.path.as_str(), file)).collect();
-    let is_unused = |file: &ProjectFile| is_original(file) && !actions.contains_key(file.path.as_str());
-    manifest.extend(
-        project
-            .iter()
-            .filter(|file| !is_skipped(file) && !is_unused(file))
-            .map(|file| (file.path.as_str(), file)),
-    );
-    // An adopted checkout leaves out the files that the volume has got from it by adoption, which is no deletion.
-    let is_of_checkout = |file: &ProjectFile| file.origin.as_deref() == Some(ADOPTED_ORIGIN);
-    let added: BTreeSet<&str> =
-        last.iter().filter(|it| is_of_checkout(it)).map(|it| it.path.as_str()).collect();
-    let is_adopted = |file: &ProjectFile| {
-        is_of_checkout(file) && volume.contains_key(&file.path) && !added.contains(file.path.as_str())
-    };
-    let entry = |file: &ProjectFile| ProjectFile {
-        origin: file.origin.clone().filter(|_| !is_adopted(file)),
-        ..file.clone()
-    };
-    manifest.into_values().map(entry).collect()
+    let [last, project] = [last, project].map(by_path);
+    let mut manifest = BTreeMap::new();
+    for (path, old) in &last {
+        let is_kept = match actions.get(path) {
+            Some(action) => *action == FileAction::Skip,
+            // The listing of a volume lacks the folders that have only originals.
+            None => volume.contains_key(*path) || is_original(old),
+        };
+        if is_kept {
+            manifest.insert(*path, ProjectFile::clone(old));
+        }
+    }
+    for (path, new) in project {
+        let was_added = last.get(path).is_some_and(|old| is_of_adopted_checkout(old) && !is_original(old));
+        let is_adopted = is_of_adopted_checkout(new) && volume.contains_key(path) && !was_added;
+        let entry = match actions.get(path) {
+            Some(FileAction::Skip) => continue,
+            None if is_original(new) => continue,
+            Some(FileAction::Present) if is_original(new) => new.clone(),
+            // Without an origin it is never deleted, since its checkout may merely leave it out of an archive.
+            _ if is_adopted => ProjectFile { origin: None, ..new.clone() },
+            _ => new.clone(),
+        };
+        manifest.insert(path, entry);
+    }
+    manifest.into_values().collect()
 }
 
-/// Returns the files of a project without the originals that no delivery has replaced.
-pub fn without_unused_originals(last: &[ProjectFile], project: &[ProjectFile]) -> Vec<ProjectFile> {
-    // An entry with this origin was added where the application had deleted the original.
-    let replaced = last.iter().filter(|file| file.origin.as_deref() != Some(ADOPTED_ORIGIN));
-    let replaced: BTreeSet<&String> = replaced.map(|file| &file.path).collect();
-    project.iter().filter(|file| !is_original(file) || replaced.contains(&file.path)).cloned().collect()
+/// Returns `true` for an entry of an archive or a manifest that stands for an adopted file.
+pub fn is_original(file: &ProjectFile) -> bool {
+    file.git_status.is_none() && is_of_adopted_checkout(file)
 }
 
-fn is_original(file: &ProjectFile) -> bool {
-    file.git_status.is_none() && file.origin.as_deref() == Some(ADOPTED_ORIGIN)
+fn is_of_adopted_checkout(file: &ProjectFile) -> bool {
+    file.origin.as_deref() == Some(ADOPTED_ORIGIN)
+}
+
+fn by_path(files: &[ProjectFile]) -> Files<'_> {
+    files.iter().map(|file| (file.path.as_str(), file)).collect()
 }
 
 type Files<'a> = BTreeMap<&'a str, &'a ProjectFile>;
@@ -131,7 +134,7 @@ impl<'a> Comparison<'a> {
         let with_output: BTreeSet<&str> =
             self.last.values().copied().filter(is_output).map(|file| parent(&file.path)).collect();
         let written = self.volume.iter().filter(|(path, entry)| {
-            let is_old_output = **entry == VolumeEntry::Adopted && with_output.contains(parent(path));
+            let is_old_output = self.is_adopted(path) && with_output.contains(parent(path));
             !(entry.is_directory()
                 || is_old_output
                 || self.is_delivered(path)
@@ -142,10 +145,7 @@ impl<'a> Comparison<'a> {
 
     fn action(&self, path: &str) -> Option<FileAction> {
         match (self.last.get(path), self.project.get(path)) {
-            (_, Some(new)) if is_original(new) => {
-                let is_replaced = self.has(&self.last, path) && !self.has(&self.project, path);
-                (is_replaced && !self.volume[path].is_directory()).then_some(FileAction::Update)
-            }
+            (_, Some(new)) if is_original(new) => self.original(new),
             // A change of only the mode is no reason for a conflict. A directory keeps its mode, since the application has data in it.
             (Some(old), Some(new))
                 if VolumeEntry::of(old) == VolumeEntry::of(new)
@@ -153,12 +153,27 @@ impl<'a> Comparison<'a> {
                         || new.kind == ProjectFileKind::Directory
                         || !self.has(&self.last, path)) =>
             {
-                None
+                // From now on, an adopted file is one of the project.
+                let is_file = new.kind != ProjectFileKind::Directory;
+                (is_file && self.is_adopted(path)).then_some(FileAction::Present)
             }
             (_, Some(new)) if new.kind == ProjectFileKind::Directory => self.new_directory(new),
             (_, Some(new)) => Some(self.new_file(new)),
             (old, None) => self.removal(old?),
         }
+    }
+
+    /// An original is reported as present until the manifest lists it.
+    fn original(&self, new: &ProjectFile) -> Option<FileAction> {
+        let path = new.path.as_str();
+        if new.kind == ProjectFileKind::Directory {
+            return None;
+        }
+        if self.has(&self.project, path) {
+            return (!self.has(&self.last, path)).then_some(FileAction::Present);
+        }
+        let is_replaced = self.has(&self.last, path) && !self.is_adopted(path);
+        (is_replaced && self.is_replaceable(path)).then_some(FileAction::Update)
     }
 
     /// Directories are never removed, since a container may mount them.
@@ -189,8 +204,8 @@ impl<'a> Comparison<'a> {
         let path = new.path.as_str();
         let is_ignored = new.git_status == Some(GitStatus::Ignored);
         // An adopted file may be build output, which must not stay stale unnoticed.
-        let is_adopted = self.volume.get(path) == Some(&VolumeEntry::Adopted);
-        let conflict = if is_ignored && !is_adopted { FileAction::Skip } else { FileAction::Conflict };
+        let conflict =
+            if is_ignored && !self.is_adopted(path) { FileAction::Skip } else { FileAction::Conflict };
         match self.obstacle_above(path) {
             Some(VolumeEntry::Database) => return FileAction::Skip,
             Some(_) => return conflict,
@@ -200,18 +215,21 @@ impl<'a> Comparison<'a> {
         if self.has(&self.project, path) && !is_as_delivered {
             return FileAction::Present;
         }
-        let is_replaceable = match self.volume.get(path) {
-            None => true,
-            Some(VolumeEntry::Directory) => self.becomes_empty(path),
-            Some(_) => is_as_delivered,
-        };
-        if !is_replaceable {
+        if !self.is_replaceable(path) {
             return conflict;
         }
         if self.may_be_data(new) && !is_as_delivered {
             return FileAction::Skip;
         }
         if self.volume.contains_key(path) { FileAction::Update } else { FileAction::Add }
+    }
+
+    fn is_replaceable(&self, path: &str) -> bool {
+        match self.volume.get(path) {
+            None => true,
+            Some(VolumeEntry::Directory) => self.becomes_empty(path),
+            Some(_) => self.is_delivered(path),
+        }
     }
 
     /// The uploads and caches of a workstation must not mix with those of production.
@@ -221,8 +239,12 @@ impl<'a> Comparison<'a> {
 
     /// Returns `true` if a path of the volume is as a delivery has left it, or as it was adopted from this checkout.
     fn is_delivered(&self, path: &str) -> bool {
-        self.has(&self.last, path)
-            || self.origin == Some(ADOPTED_ORIGIN) && self.volume.get(path) == Some(&VolumeEntry::Adopted)
+        self.has(&self.last, path) && (!self.is_adopted(path) || self.origin == Some(ADOPTED_ORIGIN))
+    }
+
+    /// Returns `true` if the volume has the original that the manifest lists at a path.
+    fn is_adopted(&self, path: &str) -> bool {
+        self.has(&self.last, path) && is_original(self.last[path])
     }
 
     /// Returns `true` if the volume has the content that one side has at a path.

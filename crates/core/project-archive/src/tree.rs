@@ -1,7 +1,7 @@
 //! The entries of a source on this computer, within the project and the limits of an archive.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
@@ -95,6 +95,37 @@ pub fn read_except(
     Ok(reader.tree)
 }
 
+/// Returns the entry for a path that is `depth` levels below its source, or `None` for a link that leaves the source.
+pub fn read_entry(path: &Path, metadata: &Metadata, depth: usize) -> Result<Option<Entry>, Error> {
+    let failed = |source| Error::Read { path: path.to_owned(), source };
+    let (mode, uid) = (metadata.mode() & 0o777, metadata.uid());
+    let private = (mode & GROUP_AND_OTHERS == 0).then_some(PrivateFile { mode, uid });
+    if metadata.is_symlink() {
+        let link = fs::read_link(path).map_err(failed)?;
+        let entry = link.to_str().map(|link| Entry::Symlink(link.to_owned()));
+        Ok(if stays_inside(&link, depth) { entry } else { None })
+    } else if metadata.is_file() {
+        // Callers can still leave out an unreadable file here.
+        File::open(path).map_err(failed)?;
+        Ok(Some(Entry::File { source: path.to_owned(), is_executable: mode & 0o100 != 0, private }))
+    } else if metadata.is_dir() {
+        Ok(Some(private.map_or(Entry::Directory, Entry::PrivateDirectory)))
+    } else {
+        Err(Error::SpecialFile(path.to_owned()))
+    }
+}
+
+/// Returns the last component of a path, unless an archive cannot have that name.
+pub fn checked_name(path: &Path) -> Result<&str, Error> {
+    let Some(name) = path.file_name().and_then(|name| name.to_str()) else {
+        return Err(Error::InvalidName(path.to_owned()));
+    };
+    if name.starts_with(WHITEOUT_PREFIX) {
+        return Err(Error::ReservedName(path.to_owned()));
+    }
+    Ok(name)
+}
+
 /// Returns an empty directory.
 pub fn empty() -> Tree {
     Tree::from([(String::new(), Entry::Directory)])
@@ -140,37 +171,18 @@ impl Reader<'_> {
         }
         let failed = |source| Error::Read { path: path.to_owned(), source };
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
-        let (mode, uid) = (metadata.mode() & 0o777, metadata.uid());
-        let private = (mode & GROUP_AND_OTHERS == 0).then_some(PrivateFile { mode, uid });
-        let entry = if metadata.is_symlink() {
-            let link = fs::read_link(path).map_err(failed)?;
-            match link.to_str().filter(|_| stays_inside(&link, depth)) {
-                Some(link) => Entry::Symlink(link.to_owned()),
-                None => return self.follow(path, name),
-            }
-        } else if metadata.is_file() {
+        if metadata.is_file() {
             self.budget_bytes =
                 self.budget_bytes.checked_sub(metadata.len()).ok_or(crate::Error::TooLarge)?;
-            // Callers can still leave out an unreadable file here.
-            File::open(path).map_err(failed)?;
-            Entry::File { source: path.to_owned(), is_executable: mode & 0o100 != 0, private }
-        } else if metadata.is_dir() {
-            private.map_or(Entry::Directory, Entry::PrivateDirectory)
-        } else {
-            return Err(Error::SpecialFile(path.to_owned()));
-        };
+        }
+        let Some(entry) = read_entry(path, &metadata, depth)? else { return self.follow(path, name) };
         self.tree.insert(name.to_owned(), entry);
         if !metadata.is_dir() {
             return Ok(());
         }
         for child in fs::read_dir(path).map_err(failed)? {
             let child = child.map_err(failed)?.path();
-            let Some(file_name) = child.file_name().and_then(|name| name.to_str()) else {
-                return Err(Error::InvalidName(child));
-            };
-            if file_name.starts_with(WHITEOUT_PREFIX) {
-                return Err(Error::ReservedName(child));
-            }
+            let file_name = checked_name(&child)?;
             if file_name != GIT_DIRECTORY {
                 self.add(&child, format!("{name}/{file_name}").trim_start_matches('/'), depth + 1)?;
             }

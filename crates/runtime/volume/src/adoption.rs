@@ -4,7 +4,7 @@ mod processes;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use archive::Root;
 use archive::mirror::{Pass, Progress, Writers};
@@ -36,11 +36,9 @@ impl Volumes {
             .and_then(|root| root.sync())
             .map_err(Error::content("fill", name))?;
 
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let labels = BTreeMap::from([
             (STACK_LABEL.to_owned(), stack.to_owned()),
             (label::PROJECT_SOURCE.name.to_owned(), EMPTY_PROJECT_SOURCE.to_owned()),
-            (label::PROJECT_ADOPTED.name.to_owned(), now.as_secs().to_string()),
         ]);
         progress(0).map_err(|_| Error::CopyInterrupted { name: name.to_owned() })?;
         let mut state = self.lock();
@@ -64,6 +62,7 @@ mod tests {
     use std::fs::{self, File, Permissions};
     use std::io;
     use std::os::unix::fs::PermissionsExt;
+    use std::time::SystemTime;
 
     use super::*;
 

@@ -60,7 +60,6 @@ impl Volumes {
         if model::is_host_directory(name) {
             return host_path::plan(name, files).map_err(Error::content("read", name));
         }
-        let files = &project_archive::without_unused_originals(last, files);
         let listing = self.list_for_delivery(name, last, files)?;
         Ok(DeliveryPlan {
             changes: project_archive::compare(last, files, &listing.entries),
@@ -85,10 +84,7 @@ impl Volumes {
         last: &[ProjectFile],
         files: &[ProjectFile],
     ) -> Result<Listing, Error> {
-        let volume = self.get(name)?;
-        let adopted_at = model::adoption_time_in(&volume.labels);
-        Listing::read_adopted(&volume.mount_point, last, files, adopted_at)
-            .map_err(Error::content("read", name))
+        Listing::read(&self.get(name)?.mount_point, last, files).map_err(Error::content("read", name))
     }
 
     fn deliver_from(
@@ -112,7 +108,6 @@ impl Volumes {
         delivery: Delivery<'_>,
     ) -> Result<Vec<FileChange>, Error> {
         let Delivery { source, locate, files, last, on_conflict } = delivery;
-        let files = &project_archive::without_unused_originals(last, files);
         let mount_lock = self.lock().get(name)?.mount_lock.clone();
         let _guard = lock(&mount_lock);
         let to_error = Error::content("deliver files to", name);
@@ -167,7 +162,6 @@ pub(crate) fn fill(
         crate::project::make_private(&archive::Root::open_volume(data)?, Path::new("/"), private)?;
     }
     let listing = Listing::read(data, &[], &[])?;
-    let files = project_archive::without_unused_originals(&[], files);
     let written: Vec<_> = files.iter().filter(|file| !file.path.is_empty()).collect();
     Writer::stage(data, &listing, Content { kind: SourceKind::Project, locate }, &written)?.commit(&[])
 }

@@ -35,8 +35,10 @@ impl Volumes {
         let staging = self.disk.staging_dir()?;
         let data = staging.data();
         make_writable(&data).map_err(Error::file("create", &data))?;
-        crate::delivery::fill(&data, files, locate).map_err(Error::content("fill", name))?;
-        staging.write_manifest(files)?;
+        // Only the volume that has adopted the files has their originals.
+        let files = Vec::from_iter(files.iter().filter(|file| !project_archive::is_original(file)).cloned());
+        crate::delivery::fill(&data, &files, locate).map_err(Error::content("fill", name))?;
+        staging.write_manifest(&files)?;
         let mut state = self.lock();
         if state.find(name)?.is_none() {
             let volume = NewVolume { name, id: Some(identity::random()), labels, options: BTreeMap::new() };

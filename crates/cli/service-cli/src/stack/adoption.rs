@@ -1,7 +1,7 @@
 //! The client's part of an adoption: it finds the data in its checkout, and has the cluster copy it.
 
 use std::collections::BTreeSet;
-use std::fs::{File, Metadata};
+use std::fs::Metadata;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -19,8 +19,6 @@ use super::volume_source::{has_database_files, is_local_sqlite};
 const SETTINGS: [&str; 2] = [".git", ".env"];
 /// A folder with more entries has uploads, which nobody edits.
 const ORIGINALS_PER_FOLDER_MAX: usize = 1000;
-/// The part of an archive that an entry takes besides its content.
-const ENTRY_BYTES: u64 = BYTES_MAX / ENTRIES_MAX as u64;
 
 impl Planning {
     /// Returns the plan of a deployment, after the adoptions that it needs.
@@ -40,100 +38,137 @@ impl Planning {
     }
 }
 
+/// A file, link or directory of a source.
+struct LocalEntry {
+    path: PathBuf,
+    /// Its path in the source.
+    name: String,
+    metadata: Metadata,
+}
+
+impl LocalEntry {
+    /// Follows a link only if it is the source itself.
+    fn read(path: PathBuf, name: String) -> Option<Self> {
+        let path = if name.is_empty() { path.canonicalize().ok()? } else { path };
+        let metadata = path.symlink_metadata().ok()?;
+        Some(Self { path, name, metadata })
+    }
+
+    fn children(&self) -> impl Iterator<Item = Self> {
+        self.path.read_dir().into_iter().flatten().flatten().filter_map(|child| {
+            let name = Path::new(&self.name).join(child.file_name());
+            Self::read(child.path(), name.to_string_lossy().into_owned())
+        })
+    }
+
+    /// A server of a database lets no other user in.
+    fn is_unreadable_directory(&self) -> bool {
+        self.metadata.is_dir() && self.path.read_dir().is_err()
+    }
+
+    fn is_database(&self, git: &FileStatuses) -> bool {
+        self.is_unreadable_directory()
+            || has_database_files(&self.path)
+            || is_local_sqlite(&self.path, &self.name, git)
+    }
+
+    fn is_adopted(&self, git: &FileStatuses, adopted_at: i64) -> bool {
+        let changed_at = nanoseconds(self.metadata.modified()).max(nanoseconds(self.metadata.created()));
+        if !self.metadata.is_dir() {
+            return changed_at <= adopted_at && !git.is_committed(&self.name);
+        }
+        self.is_unreadable_directory()
+            || changed_at <= adopted_at && self.children().all(|child| child.is_adopted(git, adopted_at))
+    }
+
+    fn add_data(&self, git: &FileStatuses, data: &mut LocalData) {
+        if self.is_database(git) {
+            // Not each server changes its directory when it starts.
+            let inner = self.children().map(|child| nanoseconds(child.metadata.modified())).max();
+            let own = Some(nanoseconds(self.metadata.modified()));
+            data.database_changed_at = data.database_changed_at.max(own).max(inner);
+        } else if self.metadata.is_dir() {
+            for child in self.children().filter(|it| !SETTINGS.iter().any(|name| it.path.ends_with(name))) {
+                child.add_data(git, data);
+            }
+        } else {
+            data.has_files |= !git.is_committed(&self.name);
+        }
+    }
+
+    /// Adds the adopted files and links at or below this entry, and the directories that were searched.
+    fn list_originals(&self, git: &FileStatuses, adopted_at: i64, found: &mut Tree) {
+        if self.is_database(git) || !(self.metadata.is_dir() || self.is_adopted(git, adopted_at)) {
+            return;
+        }
+        let depth = Path::new(&self.name).components().count();
+        let Ok(Some(entry)) = tree::read_entry(&self.path, &self.metadata, depth) else { return };
+        found.insert(self.name.clone(), entry);
+        if !self.metadata.is_dir() || self.children().nth(ORIGINALS_PER_FOLDER_MAX).is_some() {
+            return;
+        }
+        for child in self.children() {
+            if tree::checked_name(&child.path).is_ok_and(|name| name != ".git") {
+                child.list_originals(git, adopted_at, found);
+            }
+        }
+    }
+}
+
 /// Looks for databases in a source, and for files that other clones lack.
 pub(super) fn find_data(root: &Path, git: &FileStatuses) -> LocalData {
-    let (mut data, mut pending) = (LocalData::default(), vec![PathBuf::new()]);
-    while let Some(relative) = pending.pop() {
-        let (path, name) =
-            (PathBuf::from_iter(root.join(&relative).components()), relative.to_string_lossy());
-        let Ok(metadata) = (if name.is_empty() { path.metadata() } else { path.symlink_metadata() }) else {
-            continue;
-        };
-        let is_unreadable = metadata.is_dir() && path.read_dir().is_err();
-        // A server of a database lets no other user in. Not each one changes its directory when it starts.
-        if is_unreadable || has_database_files(&path) || is_local_sqlite(&path, &name, git) {
-            let inner = path.read_dir().into_iter().flatten().flatten().flat_map(|entry| entry.metadata());
-            let changed_at = inner.chain([metadata]).map(|it| nanoseconds(it.modified())).max();
-            data.database_changed_at = data.database_changed_at.max(changed_at);
-        } else if metadata.is_dir() {
-            let names = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
-            let names = names.filter(|it| SETTINGS.iter().all(|setting| it != *setting));
-            pending.extend(names.map(|it| relative.join(it)));
-        } else {
-            data.has_files |= !git.is_committed(&name);
-        }
+    let mut data = LocalData::default();
+    if let Some(source) = LocalEntry::read(root.to_owned(), String::new()) {
+        source.add_data(git, &mut data);
     }
     data
 }
 
 /// Returns `true` if a path has only data that is as it was at an adoption. `name` is its path in the source.
 pub(super) fn is_adopted(path: &Path, name: &str, git: &FileStatuses, adopted_at: i64) -> bool {
-    let is_older = |it: &Metadata| nanoseconds(it.modified()).max(nanoseconds(it.created())) <= adopted_at;
-    let Ok(metadata) = (if name.is_empty() { path.metadata() } else { path.symlink_metadata() }) else {
-        return false;
-    };
-    if !metadata.is_dir() {
-        return is_older(&metadata) && !git.is_committed(name);
-    }
-    let Ok(entries) = path.read_dir() else { return true };
-    is_older(&metadata)
-        && entries.flatten().all(|entry| {
-            let inner = Path::new(name).join(entry.file_name());
-            is_adopted(&entry.path(), &inner.to_string_lossy(), git, adopted_at)
-        })
+    LocalEntry::read(path.to_owned(), name.to_owned()).is_some_and(|it| it.is_adopted(git, adopted_at))
 }
 
-/// Adds the adopted files to a tree, so that a rollback can undo a later edit, and returns the new entries. The smallest
-/// come first, within a quarter of the room that the archive has left.
+/// Adds the adopted files to a tree, so that they can be replaced and rolled back, and returns the new entries.
 pub(super) fn add_originals(
     content: &mut Tree,
     root: &Path,
     git: &FileStatuses,
     adopted_at: i64,
 ) -> BTreeSet<String> {
-    let (mut files, mut pending) = (Vec::new(), vec![PathBuf::new()]);
-    while let Some(relative) = pending.pop() {
-        let (path, name) =
-            (PathBuf::from_iter(root.join(&relative).components()), relative.to_string_lossy());
-        if path.is_symlink() && !name.is_empty() || has_database_files(&path) || relative.ends_with(".git") {
-            continue;
-        }
-        if let Ok(entries) = path.read_dir() {
-            let entries = entries.flatten().take(ORIGINALS_PER_FOLDER_MAX + 1);
-            let inner = Vec::from_iter(entries.map(|entry| relative.join(entry.file_name())));
-            if inner.len() <= ORIGINALS_PER_FOLDER_MAX {
-                pending.extend(inner);
-            }
-        } else if path.is_file()
-            && is_adopted(&path, &name, git, adopted_at)
-            && !is_local_sqlite(&path, &name, git)
-            && File::open(&path).is_ok()
-        {
-            files.push((packed_bytes(&path), relative.clone()));
-        }
+    let mut found = Tree::new();
+    if let Some(source) = LocalEntry::read(root.to_owned(), String::new()) {
+        source.list_originals(git, adopted_at, &mut found);
     }
-    files.sort();
-    let used = content.values().map(|entry| match entry {
-        Entry::File { source, .. } => packed_bytes(source),
-        Entry::Directory | Entry::PrivateDirectory(_) | Entry::Symlink(_) | Entry::Whiteout => ENTRY_BYTES,
-    });
-    let (mut room, mut wanted) = (BYTES_MAX.saturating_sub(used.sum()) / 4, BTreeSet::new());
-    for (bytes, file) in &files {
-        let Some(rest) = room.checked_sub(*bytes) else { break };
-        room = rest;
-        wanted.extend(file.ancestors());
-    }
-    let allowed = Vec::from_iter(root.canonicalize());
-    let originals = tree::read_except(root, &allowed, &mut |name| !wanted.contains(Path::new(name)));
-    let mut originals = originals.unwrap_or_default();
-    originals.retain(|name, _| !content.contains_key(name));
-    let names = originals.keys().cloned().collect();
-    content.extend(originals);
-    names
+    fill_archive(content, &found)
 }
 
-fn packed_bytes(file: &Path) -> u64 {
-    ENTRY_BYTES + file.metadata().map_or(0, |metadata| metadata.len())
+/// Adds the smallest files of `found`, with their directories, up to the limits of an archive. Returns the new entries.
+fn fill_archive(content: &mut Tree, found: &Tree) -> BTreeSet<String> {
+    let files = found.iter().filter(|(name, entry)| !entry.is_directory() && !content.contains_key(*name));
+    let by_size = BTreeSet::from_iter(files.map(|(name, entry)| (size_bytes(entry), name)));
+    let mut total_bytes: u64 = content.values().map(size_bytes).sum();
+    let mut added = BTreeSet::new();
+    for (bytes, file) in by_size {
+        let names = Path::new(file).ancestors().filter_map(Path::to_str);
+        let missing = Vec::from_iter(names.filter(|name| !content.contains_key(*name)));
+        if total_bytes + bytes > BYTES_MAX || content.len() + missing.len() > ENTRIES_MAX {
+            continue;
+        }
+        total_bytes += bytes;
+        for name in missing {
+            content.insert(name.to_owned(), found[name].clone());
+            added.insert(name.to_owned());
+        }
+    }
+    added
+}
+
+fn size_bytes(entry: &Entry) -> u64 {
+    match entry {
+        Entry::File { source, .. } => source.metadata().map_or(0, |metadata| metadata.len()),
+        Entry::Directory | Entry::PrivateDirectory(_) | Entry::Symlink(_) | Entry::Whiteout => 0,
+    }
 }
 
 /// Returns 0 for a time that the file system does not record.
@@ -194,10 +229,50 @@ mod tests {
 
         assert_eq!(adopted(&git, 1), [false; 4]);
         assert_eq!(adopted(&git, i64::MAX), [false, false, true, true]);
-        fs::File::create(dir.path().join("uploads/film")).unwrap().set_len(BYTES_MAX).unwrap();
-        let originals = add_originals(&mut tree::empty(), dir.path(), &git, i64::MAX);
-        assert_eq!(Vec::from_iter(originals), ["uploads", "uploads/a"]);
         git.modified.insert("seed".to_owned());
         assert_eq!(adopted(&git, i64::MAX), [true; 4]);
+    }
+
+    /// Returns the originals that a checkout without Git adds to some content.
+    fn originals(mut content: Tree, root: &Path) -> String {
+        Vec::from_iter(add_originals(&mut content, root, &FileStatuses::default(), i64::MAX)).join(" ")
+    }
+
+    #[test]
+    fn originals_fill_an_archive_up_to_its_limits() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("up")).unwrap();
+        for (name, bytes) in [("a", 1), ("up/b", 2), ("film", BYTES_MAX - 3), ("rest", BYTES_MAX)] {
+            fs::File::create(dir.path().join(name)).unwrap().set_len(bytes).unwrap();
+        }
+        let with_room = |count: usize| -> Tree {
+            let others = (1..ENTRIES_MAX - count).map(|number| (number.to_string(), Entry::Directory));
+            tree::empty().into_iter().chain(others).collect()
+        };
+        let mut with_byte = tree::empty();
+        let source = dir.path().join("a");
+        with_byte.insert("code".to_owned(), Entry::File { source, is_executable: false, private: None });
+
+        assert_eq!(originals(tree::empty(), dir.path()), "a film up up/b");
+        assert_eq!(originals(with_byte, dir.path()), "a up up/b");
+        for (count, expected) in [(0, ""), (1, "a"), (2, "a film"), (3, "a up up/b")] {
+            assert_eq!(originals(with_room(count), dir.path()), expected, "{count}");
+        }
+    }
+
+    #[test]
+    fn originals_leave_out_large_folders_and_what_cannot_be_packed() {
+        let dir = tempfile::tempdir().unwrap();
+        let uploads = (0..=ORIGINALS_PER_FOLDER_MAX).map(|number| format!("uploads/{number}"));
+        let others = ["page", ".wh.page", ".git/HEAD", "db/PG_VERSION"].map(str::to_owned);
+        for path in uploads.chain(others).map(|name| dir.path().join(name)) {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "1").unwrap();
+        }
+        for (name, target) in [("inner", "page"), ("outer", "../page")] {
+            std::os::unix::fs::symlink(target, dir.path().join(name)).unwrap();
+        }
+
+        assert_eq!(originals(tree::empty(), dir.path()), "inner page");
     }
 }

@@ -47,18 +47,20 @@ pub(super) struct Archives {
     /// The paths whose content may be sent to the cluster.
     allowed: Vec<PathBuf>,
     mounted: Vec<PathBuf>,
+    compose_files: Vec<PathBuf>,
     replaced_env_file: Option<PathBuf>,
     /// Set if the stored variables are mounted in the place of that file.
     mounts_variables: bool,
     /// By their names.
-    packed: BTreeMap<String, Upload>,
+    packed: BTreeMap<String, PendingArchive>,
     /// The directories with files from outside of a sparse checkout, which the uploads read.
     checked_out: Vec<TempDir>,
     /// The packed files that are pointers of Git LFS.
     pub lfs_pointers: BTreeSet<PathBuf>,
 }
 
-struct Upload {
+/// A packed archive that the cluster may still lack.
+struct PendingArchive {
     packed: Packed,
     /// The archive whose lowest layer it shares.
     base: Option<String>,
@@ -72,6 +74,7 @@ impl Archives {
             origin: identity(&stack.project_mounts.dir),
             allowed: stack.project_mounts.allowed.clone(),
             mounted: stack.project_mounts.mounts.iter().map(|mount| mount.source.clone()).collect(),
+            compose_files: stack.project_mounts.compose_files.clone(),
             replaced_env_file: stack.replaced_env_file.clone(),
             mounts_variables: stack.secrets.iter().any(|it| it.name == secret),
             packed: BTreeMap::new(),
@@ -81,7 +84,7 @@ impl Archives {
     }
 
     pub(super) fn files(&self, archive: &str) -> Vec<ProjectFile> {
-        self.packed.get(archive).map(|upload| upload.packed.files.clone()).unwrap_or_default()
+        self.packed.get(archive).map(|pending| pending.packed.files.clone()).unwrap_or_default()
     }
 
     /// Answers one of the `queries`. The manager decides what follows from an error.
@@ -131,14 +134,15 @@ impl Archives {
             git.modified.retain(|name| !files.iter().flatten().any(|it| it.path == *name && is_same(it)));
         }
         let mut tree = self.read(answer, &git, queries)?;
+        if let Some(running) = running {
+            tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
+        }
+        // The originals come last, since they take the remaining room.
         let adopted_at = queries.adopted.get(&path).filter(|_| is_volume);
         let originals =
             adopted_at.map(|time| add_originals(&mut tree, &path, &git, *time)).unwrap_or_default();
         if let Some(name) = self.replaced_env_file.as_ref().and_then(|file| file.strip_prefix(&path).ok()) {
             tree.remove(&*name.to_string_lossy());
-        }
-        if let Some(running) = running {
-            tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
         }
         if !is_volume {
             let running = running.and_then(Option::as_deref);
@@ -165,6 +169,8 @@ impl Archives {
             }
             let status_of = |name: &String| (name.clone(), git.of(if is_file { "" } else { name.as_str() }));
             source.originals = originals;
+            // No application writes a compose file, so that any checkout may replace it.
+            source.originals.retain(|name| !self.compose_files.contains(&path.join(name)));
             if source.originals.remove("") && is_file {
                 source.originals.insert(FILE_NAME.to_owned());
             }
@@ -172,10 +178,10 @@ impl Archives {
             source.origin =
                 if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };
         }
-        let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
-        let name = upload.packed.archive.to_string();
+        let pending = self.pack_smallest(context, &source, running.and_then(Option::as_deref)).await?;
+        let name = pending.packed.archive.to_string();
         answer.archive = Some(name.clone());
-        self.packed.insert(name, upload);
+        self.packed.insert(name, pending);
         Ok(())
     }
 
@@ -261,12 +267,12 @@ impl Archives {
     }
 
     /// Packs only the differences from the base of the running archive, if that saves enough.
-    async fn smallest_upload(
+    async fn pack_smallest(
         &self,
         context: &Context,
         source: &Source,
         running: Option<&str>,
-    ) -> Result<Upload> {
+    ) -> Result<PendingArchive> {
         let whole = source.pack()?;
         let running = running.filter(|name| *name != whole.archive.to_string());
         if !source.is_format_6
@@ -274,9 +280,9 @@ impl Archives {
             && let Some(base) = self.ask_cluster::<ArchiveBase>(context, running, "/base").await?
             && let Some(packed) = source.pack_over(&base, &whole)?
         {
-            return Ok(Upload { packed, base: running.map(str::to_owned) });
+            return Ok(PendingArchive { packed, base: running.map(str::to_owned) });
         }
-        Ok(Upload { packed: whole, base: None })
+        Ok(PendingArchive { packed: whole, base: None })
     }
 
     /// Reads a route of an archive. Returns `None` without one, or if it is lost.
@@ -308,7 +314,7 @@ impl Archives {
         }
         let all = ProjectArchives { archives: needed.keys().cloned().collect() };
         let missing: ProjectArchives = context.engine.post(self.route("missing"), &all).await?;
-        for (source, Upload { packed, base }) in
+        for (source, PendingArchive { packed, base }) in
             missing.archives.iter().filter_map(|it| needed.get(it).zip(self.packed.get(it)))
         {
             context.console.write_line(&format!("Uploading {source}"))?;

@@ -2,24 +2,26 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Parses `PATH=CONTENT` and `PATH/`. `?` before a path marks an untracked file, and `!` an ignored one.
+/// Parses `PATH=CONTENT` and `PATH/`. `?` before a path marks an untracked file, `!` an ignored one, and `^` an
+/// original.
 fn files(words: &str) -> Vec<ProjectFile> {
     let mut all = BTreeMap::new();
     for word in words.split_whitespace() {
-        let status = match word.as_bytes()[0] {
-            b'?' => GitStatus::Untracked,
-            b'!' => GitStatus::Ignored,
-            _ => GitStatus::Tracked,
+        let (git_status, origin) = match word.as_bytes()[0] {
+            b'?' => (Some(GitStatus::Untracked), None),
+            b'!' => (Some(GitStatus::Ignored), None),
+            b'^' => (None, Some(ADOPTED_ORIGIN)),
+            _ => (Some(GitStatus::Tracked), None),
         };
-        let word = word.trim_start_matches(['?', '!']);
+        let word = word.trim_start_matches(['?', '!', '^']);
         let (path, content) = word.split_once('=').unwrap_or((word, ""));
         let entry = |path: &str, kind, digest: &str| ProjectFile {
             path: path.to_owned(),
             kind,
             digest: digest.to_owned(),
             size: 0,
-            git_status: Some(status),
-            origin: None,
+            git_status,
+            origin: origin.map(str::to_owned),
             private: None,
         };
         for (end, _) in path.match_indices('/') {
@@ -32,11 +34,10 @@ fn files(words: &str) -> Vec<ProjectFile> {
     all.into_values().collect()
 }
 
-/// Like [`files`]. The content `database` stands for an exclusive directory, and `adopted` for an adopted file.
+/// Like [`files`]. The content `database` stands for an exclusive directory.
 fn volume(words: &str) -> VolumeFiles {
     let entry = |file: &ProjectFile| match file.digest.as_str() {
         "database" => VolumeEntry::Database,
-        "adopted" => VolumeEntry::Adopted,
         _ => VolumeEntry::of(file),
     };
     files(words).iter().map(|file| (file.path.clone(), entry(file))).collect()
@@ -137,18 +138,54 @@ fn from(origin: Option<&str>, words: &str) -> Vec<ProjectFile> {
     files(words).into_iter().map(with_origin).collect()
 }
 
-#[test]
-fn adopted_checkout_deletes_only_the_files_that_it_has_added() {
-    let (mut manifest, mut volume) = (Vec::new(), volume("adopted=adopted"));
-
-    for words in ["?added=1", "?adopted=2 ?added=2", "?other=1"] {
+/// Delivers the versions of an adopted checkout to its volume, and returns the files of the volume.
+fn deliver_adopted(adopted: &str, versions: &[&str]) -> VolumeFiles {
+    let (mut manifest, mut volume) = (Vec::new(), volume(adopted));
+    for words in versions {
         let project = from(Some(ADOPTED_ORIGIN), words);
         let changes = compare(&manifest, &project, &volume);
         manifest = next_manifest(&manifest, &project, &volume, &changes);
         apply(&changes, &project, &mut volume);
     }
+    volume
+}
 
-    assert_eq!(Vec::from_iter(volume.keys()), ["adopted", "other"]);
+#[test]
+fn adopted_checkout_deletes_only_the_files_that_it_has_added() {
+    let versions = ["^adopted=1 ^kept=1 ?added=1", "?adopted=2 ?added=2", "?other=1"];
+
+    assert_eq!(deliver_adopted("adopted=1 kept=1", &versions), volume("adopted=2 kept=1 other=1"));
+}
+
+#[test]
+fn adopted_file_is_replaced_only_if_a_rollback_can_restore_it() {
+    for edit in ["a=2 b=2", "?a=2 ?b=2", "!a=2 !b=2"] {
+        assert_eq!(deliver_adopted("a=1 b=1", &["^a=1", edit]), volume("a=2 b=1"), "{edit}");
+        assert_eq!(deliver_adopted("a=1 b=1", &["^a=1", edit, "^a=1"]), volume("a=1 b=1"), "{edit}");
+    }
+    assert_eq!(deliver_adopted("a=1", &["^a=1", "?a/b=2", "^a=1"]), volume("a=1"));
+}
+
+#[test]
+fn original_is_recorded_and_only_takes_a_replacement_back() {
+    check(&[
+        ["", "^a=1 ^b=1 ^d/c=1", "a=1 b=9", "Present a"],
+        ["^a=1 ^b=1 ^c=1", "^a=1 ^b=1 ^c=1", "a=1 b=9", ""],
+        ["^a=1", "^a=2", "a=1", ""],
+        ["a=2 b=2 c=2", "^a=1 ^b=1 ^c=1", "a=2 b=9", "Update a"],
+        ["^a=1", "", "a=1", ""],
+    ]);
+}
+
+#[test]
+fn original_stays_in_the_manifest_until_a_release_contains_the_file() {
+    let (mut manifest, mut volume) = (files("^a=1 ^up/b=1"), volume("a=1"));
+
+    deliver(&mut manifest, "a=1", &mut volume);
+
+    let originals = manifest.iter().filter(|file| is_original(file)).map(|file| file.path.as_str());
+    assert_eq!(Vec::from_iter(originals), ["up", "up/b"]);
+    assert_eq!(deliver(&mut manifest, "a=2", &mut volume), [""; 0]);
 }
 
 #[test]
@@ -170,13 +207,22 @@ fn only_the_directory_that_has_delivered_an_untracked_file_deletes_it() {
 
 #[test]
 fn adopted_files_are_a_delivery_of_their_checkout_and_conflict_with_others() {
-    let (build, adopted) = ("!index=2 !js/new=2", "index=adopted js/old=adopted");
+    let (build, listed, adopted) = ("!index=2 !js/new=2", "^index=1 ^js/old=1", "index=1 js/old=1");
     for (origin, last, project, present, expected) in [
-        (ADOPTED_ORIGIN, "", build, adopted, "Update index, Add js/new"),
-        (ADOPTED_ORIGIN, "", build, "index=9 js/old=adopted js/photo=9", "Skip index, Skip js/new"),
-        ("laptop", "", build, adopted, "Conflict index, Skip js/new"),
-        ("laptop", "!index=1 !js/a=1", build, "index=1 js/a=1 js/old=adopted", "Update index, Add js/new"),
-        ("laptop", "", "seed=1", "seed=adopted", "Conflict seed"),
+        (ADOPTED_ORIGIN, listed, build, adopted, "Update index, Add js/new"),
+        (ADOPTED_ORIGIN, listed, build, "index=9 js/old=1 js/photo=9", "Skip index, Skip js/new"),
+        (ADOPTED_ORIGIN, "", build, adopted, "Skip index, Skip js/new"),
+        (ADOPTED_ORIGIN, "", "?seed=2", "seed=1", "Conflict seed"),
+        ("laptop", listed, build, adopted, "Conflict index, Skip js/new"),
+        (
+            "laptop",
+            "!index=1 !js/a=1 ^js/old=1",
+            build,
+            "index=1 js/a=1 js/old=1",
+            "Update index, Add js/new",
+        ),
+        ("laptop", "^seed=1", "seed=2", "seed=1", "Conflict seed"),
+        ("laptop", "^seed=1", "seed=1", "seed=1", "Present seed"),
     ] {
         let changes = compare(&files(last), &from(Some(origin), project), &volume(present));
 
@@ -187,7 +233,7 @@ fn adopted_files_are_a_delivery_of_their_checkout_and_conflict_with_others() {
 
 #[test]
 fn accepted_conflict_is_remembered_while_another_checkout_lacks_the_file() {
-    let (mut manifest, mut volume) = (Vec::new(), volume("env=adopted"));
+    let (mut manifest, mut volume) = (files("^env=0"), volume("env=0"));
 
     assert_eq!(deliver(&mut manifest, "!env=1", &mut volume), ["env"]);
     deliver(&mut manifest, "", &mut volume);

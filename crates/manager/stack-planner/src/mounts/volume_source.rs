@@ -104,7 +104,7 @@ impl Converter<'_, '_> {
             }
             Some(local) => {
                 let last = self.plan_delivery(packed, volume, &mut chosen)?;
-                // The first archive after an adoption delivers nothing, but a rollback needs its originals.
+                // The first archive after an adoption is delivered also without an edit, since it starts the manifest.
                 let is_adopted = self.planner.queries.client.adopted.contains_key(root);
                 let last = last.filter(|last| !is_adopted || last != EMPTY_PROJECT_SOURCE);
                 chosen.affects_all = last.is_none();

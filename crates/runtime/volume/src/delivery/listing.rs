@@ -14,23 +14,19 @@ use image_reference::{Digest, Digester};
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, readlinkat};
 use nix::sys::stat::{FileStat, SFlag, fstatat};
-use project_archive::{VolumeEntry, VolumeFiles};
+use project_archive::{VolumeEntry, VolumeFiles, is_original};
 
 use super::failed;
 use crate::database_files::belongs_to_sqlite;
 
 /// What the last delivery and the project have at one path.
 #[derive(Default)]
-struct Versions<'a> {
+struct FilesAtPath<'a> {
     last: Vec<&'a ProjectFile>,
     project: Option<&'a ProjectFile>,
 }
 
-impl Versions<'_> {
-    fn contains(&self, entry: &VolumeEntry) -> bool {
-        self.last.iter().chain(&self.project).any(|file| VolumeEntry::of(file) == *entry)
-    }
-
+impl FilesAtPath<'_> {
     /// Returns what a regular file of the volume is. `open` is called only if its content decides something.
     fn identify(
         &self,
@@ -45,6 +41,12 @@ impl Versions<'_> {
         if let ([old], Some(new)) = (self.last.as_slice(), self.project)
             && old.digest == new.digest
             && project_archive::has_same_mode(old, new)
+        {
+            return Ok(VolumeEntry::of(old));
+        }
+        // An original is never deleted, and other checkouts must not pay for reading them all.
+        if let ([old], None) = (self.last.as_slice(), self.project)
+            && is_original(old)
         {
             return Ok(VolumeEntry::of(old));
         }
@@ -67,71 +69,53 @@ pub(super) struct Listing {
     pub stats: BTreeMap<String, FileStat>,
     /// The files that were private in the last delivery.
     pub private: BTreeSet<String>,
-    adopted_at: Option<i64>,
 }
 
 impl Listing {
     pub(super) fn read(data: &Path, last: &[ProjectFile], project: &[ProjectFile]) -> Result<Self, Error> {
-        Self::read_adopted(data, last, project, None)
-    }
-
-    /// Like [`Self::read`], for a volume that may have adopted its files at a Unix time.
-    pub(super) fn read_adopted(
-        data: &Path,
-        last: &[ProjectFile],
-        project: &[ProjectFile],
-        adopted_at: Option<i64>,
-    ) -> Result<Self, Error> {
-        let mut versions: BTreeMap<&str, Versions<'_>> = BTreeMap::new();
+        let mut known_files: BTreeMap<&str, FilesAtPath<'_>> = BTreeMap::new();
         for file in last {
-            versions.entry(&file.path).or_default().last.push(file);
+            known_files.entry(&file.path).or_default().last.push(file);
         }
         for file in project {
-            versions.entry(&file.path).or_default().project = Some(file);
+            known_files.entry(&file.path).or_default().project = Some(file);
         }
-        let (root, mut listing) = (Root::open_volume(data)?, Self { adopted_at, ..Self::default() });
+        let (root, mut listing) = (Root::open_volume(data)?, Self::default());
         listing
             .private
             .extend(last.iter().filter(|file| file.private.is_some()).map(|file| file.path.clone()));
         listing.stats.extend(stat(&root, OsStr::new("."))?.map(|stat| (String::new(), stat)));
-        let new = versions.values().filter(|it| it.last.is_empty()).filter_map(|it| it.project);
-        let ignored = new
-            .filter(|it| it.git_status == Some(GitStatus::Ignored) && it.kind != ProjectFileKind::Directory);
-        let searched: BTreeSet<&Path> = ignored.filter_map(|it| Path::new(&it.path).parent()).collect();
         let mut pending = vec![String::new()];
         while let Some(folder) = pending.pop() {
             let directory = root.open_subdirectory(Path::new(&folder))?;
             if model::DATABASE_FILES.iter().any(|name| directory.stat(Path::new(name)).is_ok()) {
                 listing.entries.insert(folder, VolumeEntry::Database);
             } else {
-                let is_searched = searched.contains(Path::new(&folder));
-                pending.extend(listing.add_folder(&directory, &folder, &versions, is_searched)?);
+                pending.extend(listing.add_folder(&directory, &folder, &known_files)?);
             }
         }
         Ok(listing)
     }
 
-    /// Returns the subfolders that the project has too. `versions` has all paths of the project. `is_searched` is set if
-    /// a written file among adopted ones decides something.
+    /// Returns the subfolders that the project has too. `known_files` has all paths of the project.
     fn add_folder(
         &mut self,
         directory: &Root,
         folder: &str,
-        versions: &BTreeMap<&str, Versions<'_>>,
-        is_searched: bool,
+        known_files: &BTreeMap<&str, FilesAtPath<'_>>,
     ) -> Result<Vec<String>, Error> {
         let (mut subfolders, mut has_other_file) = (Vec::new(), false);
         let names = directory.names(Path::new(""))?;
         for name in &names {
             let path = Path::new(folder).join(name).to_string_lossy().into_owned();
-            let known = versions.get(path.as_str()).filter(|_| name.to_str().is_some());
+            let known = known_files.get(path.as_str()).filter(|_| name.to_str().is_some());
             // A folder of uploads may have millions of files.
             if known.is_none() && has_other_file {
                 continue;
             }
             let Some(stat) = stat(directory, name)? else { continue };
             let size = stat.st_size.unsigned_abs();
-            let mut entry = match file_type(&stat) {
+            let entry = match file_type(&stat) {
                 SFlag::S_IFDIR => VolumeEntry::Directory,
                 SFlag::S_IFREG if has_journal(name, &names) => VolumeEntry::Other,
                 SFlag::S_IFREG => {
@@ -145,14 +129,8 @@ impl Listing {
                 }
                 _ => VolumeEntry::Other,
             };
-            if self.adopted_at.is_some_and(|time| is_older(&stat, time))
-                && !has_journal(name, &names)
-                && !known.is_some_and(|known| known.contains(&entry))
-            {
-                entry = VolumeEntry::Adopted;
-            }
             if entry != VolumeEntry::Directory {
-                has_other_file |= known.is_none() && (entry != VolumeEntry::Adopted || !is_searched);
+                has_other_file |= known.is_none();
             } else if known.is_some() {
                 subfolders.push(path.clone());
             }
@@ -161,14 +139,6 @@ impl Listing {
         }
         Ok(subfolders)
     }
-}
-
-/// Returns `true` for a file or link that was last written before a copy at this Unix time. Within that second, only a write
-/// gives a file equal times.
-fn is_older(stat: &FileStat, copied_at: i64) -> bool {
-    let is_copy = (stat.st_mtime, stat.st_mtime_nsec) != (stat.st_ctime, stat.st_ctime_nsec);
-    [SFlag::S_IFREG, SFlag::S_IFLNK].contains(&file_type(stat))
-        && (stat.st_mtime < copied_at || stat.st_mtime == copied_at && is_copy)
 }
 
 /// Returns `true` for a database of SQLite whose writes may be only in its journal. `names` is sorted.

@@ -277,44 +277,51 @@ fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
     assert_eq!(contents(&data), ["css=9", "gone=1", "js/new=2", "own=9", "up/photo=9"]);
 }
 
-#[test]
-fn only_its_checkout_replaces_an_adopted_file_that_the_application_has_not_written() {
-    let host = Host::new();
-    let checkout = version(&host, "checkout", "a=1 b=1 js/old=1 up/old=1");
-    let mut next = version(&host, "next", "a=2 b=2 js/new=2 up/local=2");
-    let (volumes, path) = (host.open(), checkout.content.display().to_string());
-    for name in ["a", "js/old", "up/old"] {
-        fs::File::open(checkout.content.join(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    }
-    volumes.adopt("data", VolumeId::from_bits(7), "shop", &path, &|_| Ok(())).unwrap();
-    let (data, none) = (volumes.get("data").unwrap().mount_point, Version { files: Vec::new(), ..checkout });
-    for name in ["b", "up/photo"] {
-        write(&data.join(name), "9");
-        let later = std::time::SystemTime::now() + Duration::from_secs(5);
-        fs::File::open(data.join(name)).unwrap().set_modified(later).unwrap();
-    }
-
-    let of_clone = deliver_with(OnConflict::Fail, &volumes, &none, &next);
-    for file in &mut next.files {
-        file.git_status = Some(GitStatus::Ignored);
+/// Like [`version`] for an adopted checkout, whose files Git ignores. Those with the content `1` are originals.
+fn adopted_version(host: &Host, name: &'static str, files: &str) -> Version {
+    let mut adopted = version(host, name, files);
+    for file in &mut adopted.files {
+        let is_original = fs::read(adopted.content.join(&file.path)).is_ok_and(|content| content == b"1");
+        file.git_status = (!is_original).then_some(GitStatus::Ignored);
         file.origin = Some(engine_json::ADOPTED_ORIGIN.to_owned());
     }
-    deliver_with(OnConflict::Fail, &volumes, &none, &next).unwrap();
+    adopted
+}
 
-    assert!(matches!(of_clone, Err(Error::FileConflicts { paths, .. }) if paths == ["a", "b"]));
-    assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 up/old=1 up/photo=9");
+#[test]
+fn only_its_checkout_replaces_an_adopted_file_that_a_rollback_can_restore() {
+    let host = Host::new();
+    let checkout = version(&host, "checkout", "a=1 b=1 js/old=1 large=1 up/old=1");
+    let first = adopted_version(&host, "first", "a=1 b=1 js/old=1 up/old=1");
+    let next = adopted_version(&host, "next", "a=2 b=2 js/new=2 large=2 up/local=2");
+    let of_clone = version(&host, "clone", "a=2 js/old=1 large=2");
+    let (volumes, path) = (host.open(), checkout.content.display().to_string());
+    volumes.adopt("data", VolumeId::from_bits(7), "shop", &path, &|_| Ok(())).unwrap();
+    let (data, none) = (volumes.get("data").unwrap().mount_point, Version { files: Vec::new(), ..checkout });
+    deliver_with(OnConflict::Fail, &volumes, &none, &first).unwrap();
+    ["b", "up/photo"].iter().for_each(|name| write(&data.join(name), "9"));
+
+    let refused = deliver_with(OnConflict::Fail, &volumes, &first, &of_clone);
+    deliver_with(OnConflict::Fail, &volumes, &first, &next).unwrap();
+
+    assert!(matches!(refused, Err(Error::FileConflicts { paths, .. }) if paths == ["a", "large"]));
+    assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 large=1 up/old=1 up/photo=9");
 
     // A rollback takes the replacement back, and brings no deleted file.
     fs::remove_file(data.join("up/old")).unwrap();
-    let tree = project_archive::tree::read(&none.content, &["/".into()]).unwrap();
-    let source = project_archive::Source {
-        statuses: tree.keys().map(|path| (path.clone(), GitStatus::Untracked)).collect(),
-        originals: tree.keys().skip(1).cloned().collect(),
-        origin: Some(engine_json::ADOPTED_ORIGIN.to_owned()),
-        tree,
-        ..Default::default()
-    };
-    let first = Version { files: source.pack().unwrap().files, ..none };
     deliver_with(OnConflict::Fail, &volumes, &next, &first).unwrap();
-    assert_eq!(contents(&data).join(" "), "a=1 b=9 js/new=2 js/old=1 up/photo=9");
+    assert_eq!(contents(&data).join(" "), "a=1 b=9 js/new=2 js/old=1 large=1 up/photo=9");
+}
+
+#[test]
+fn new_volume_neither_gets_nor_lists_originals() {
+    let host = Host::new();
+    let (first, next) = (adopted_version(&host, "first", "a=1 b=2"), version(&host, "next", "a=1 b=2"));
+    let volumes = host.open();
+
+    let data = create(&volumes, &first);
+
+    assert_eq!(contents(&data), ["b=2"]);
+    deliver(&volumes, &first, &next).unwrap();
+    assert_eq!(contents(&data), ["a=1", "b=2"]);
 }
