@@ -152,12 +152,14 @@ impl Converter<'_, '_> {
         })
     }
 
-    /// Reports each conflict and database for one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
+    /// Reports each conflict and database for one mount that has it. If possible, that is of an existing service and no
+    /// job, since `cp` needs a running container.
     fn add_risks(&mut self, root: &VolumeRoot<'_>, chosen: &VolumeSource, changes: &[ServiceChange<'_>]) {
         let facts = self.facts;
         let is_job = |name: &str| changes.iter().filter(|it| it.spec.name == name).all(|it| is_job(&it.spec));
         let mut users: Vec<&Source> = root.users.iter().copied().rev().collect();
-        users.sort_by_key(|it| (is_job(&it.mount.service), it.mount.is_read_only));
+        let is_new = |name: &str| !facts.services.contains_key(name);
+        users.sort_by_key(|it| (is_job(&it.mount.service), is_new(&it.mount.service), it.mount.is_read_only));
         let mut conflicts: Vec<&PathBuf> = chosen.paths_with(FileAction::Conflict).collect();
         let mut databases: Vec<&PathBuf> = chosen.databases.iter().collect();
         for source in users {
