@@ -3,6 +3,7 @@
 //! A seed chooses a [`project`] and its [`step`]s. The [`model`] says what the visitors have to get. Nothing here knows
 //! the inside of Drover. `tests/README.md` has the contract, and the variables that select seeds.
 
+mod adopted_files;
 mod checkout;
 mod cluster;
 mod diagnosis;

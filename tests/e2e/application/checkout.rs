@@ -45,15 +45,6 @@ impl Checkout {
 }
 
 impl Directory {
-    /// Saves the files of a version again, with the same content.
-    pub fn rewrite_files(&self, stack: &Stack, model: &Model) {
-        for (name, text) in files(stack, model) {
-            if let Some(text) = text {
-                fs::write(self.outer_path.join(name), text).unwrap();
-            }
-        }
-    }
-
     pub fn lacks_local_file(&self) -> bool {
         !self.outer_path.join(LOCAL_FILE).exists()
     }

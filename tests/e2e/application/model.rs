@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::adopted_files::{self, AdoptedFiles};
 use super::checkout::Checkout;
 use super::project::{Project, Storage, Variables, Version};
 use super::step::{Defect, Edit, Fault, Recovery, ServerChange, Step};
@@ -13,8 +14,6 @@ use super::visitors::{Item, ReplicaState, Store, Visit, longest_gap};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
 const GAP_MAX: Duration = Duration::from_secs(20);
-/// The time after a command for which a replaced replica may still answer. No orchestrator informs all hosts at once.
-pub const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Model {
@@ -24,6 +23,7 @@ pub struct Model {
     /// Set until the next deployment. No orchestrator builds the same image again without the cache.
     has_lost_build_cache: bool,
     pub checkout: Checkout,
+    pub adopted: AdoptedFiles,
     /// The pages that may stay in a writable directory once the project lacks them.
     possible_data: BTreeSet<u32>,
     /// Set while the checkout of the last failed release has not been replaced by new code. Not all is well then.
@@ -48,15 +48,14 @@ struct Backup {
 impl Model {
     pub fn new(project: Project) -> Self {
         let version = project.first_version();
-        // Without Git, no orchestrator knows whether the application has written the files that a server already has.
-        let may_be_written = project.begins_on_server && !project.has_git;
         Self {
             project,
             version,
             replicas: 1,
             has_lost_build_cache: false,
             checkout: version.origin,
-            possible_data: if may_be_written { version.pages() } else { BTreeSet::new() },
+            adopted: AdoptedFiles::new(&project),
+            possible_data: adopted_files::pages(&project),
             is_rolled_back: false,
             previous: None,
             edit_count: 0,
@@ -132,6 +131,7 @@ impl Model {
             }
         }
         next.replace_pages(self.version);
+        next.adopted = self.adopted.after(step, &next);
         Some(next)
     }
 

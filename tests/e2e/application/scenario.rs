@@ -1,14 +1,14 @@
 //! A project with its steps, and how they are run and judged.
 
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
 use super::cluster::Cluster;
-use super::model::{Model, WITHDRAWAL_MAX};
+use super::model::Model;
 use super::project::{Project, Storage};
 use super::report::Failure;
 use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
@@ -20,6 +20,8 @@ const STEPS: usize = 15;
 /// The attempts to find a variation of a step that its project can have.
 const VARIATIONS_MAX: usize = 3;
 const STEPS_BEFORE_SERVER_CHANGES: usize = 2;
+/// The time after a command for which a replaced replica may still answer. No orchestrator informs all hosts at once.
+const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct Scenario {

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::adopted_files::Conflict;
 use super::checkout::{self, Directory};
 use super::cluster::{Cluster, MANAGER};
 use super::diagnosis::Diagnosis;
@@ -39,8 +40,6 @@ pub struct Team<'a> {
     dir: Directory,
     /// The value that the team has given to `stack env`.
     stored_variable: Option<u32>,
-    /// Set while a writable mount has files from the server's checkout of which nobody has said that they are no data.
-    has_ambiguous_files: bool,
     /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
     backup: String,
     /// The steps and commands up to now.
@@ -63,10 +62,6 @@ impl<'a> Team<'a> {
             credentials: project.has_deploy_role.then(|| cluster.administer(&create_user).success()),
             dir: Directory::default(),
             stored_variable: None,
-            has_ambiguous_files: project.begins_on_server
-                && !project.has_git
-                && !project.has_deploy_role
-                && project.can_write_configuration(),
             backup: String::new(),
             transcript: Vec::new(),
         }
@@ -80,13 +75,6 @@ impl<'a> Team<'a> {
         if let Step::BadRelease(defect, recovery, fault) = step {
             let bad = before.with_defect(defect).expect("the model has accepted the step");
             self.release_bad_version(&bad, defect, recovery, fault)?;
-        }
-        if self.has_ambiguous_files && model.checkout != before.checkout {
-            // Without Git, no orchestrator knows whether another computer may replace a file that the server had before the
-            // stack: it may be the data of production. An edit in the server's checkout shows that it is code.
-            self.dir.rewrite_files(self.stack, before);
-            self.run(User::Developer, &self.deploy_command(""))?;
-            self.has_ambiguous_files = false;
         }
         if step.edits().contains(&Edit::ImportVariables) {
             self.run(User::Administrator, &format!("drover stack env import {}", self.stack.name))?;
@@ -107,8 +95,13 @@ impl<'a> Team<'a> {
         } else if let Step::DisturbedRelease(fault) = step {
             require_success(&self.deploy_with_fault(model, "", WAIT_SECONDS_MAX, Some(fault))?)?;
         }
+        let conflicts = before.adopted.conflicts(before, model);
         for (user, line) in self.commands(step, before, model) {
-            let output = self.execute(user, &line, WAIT_SECONDS_MAX);
+            let output = if conflicts.is_empty() {
+                self.execute(user, &line, WAIT_SECONDS_MAX)
+            } else {
+                self.deploy_over_adopted_files(&line, &conflicts, before)?
+            };
             require_success(&output)?;
             if step == Step::BackUp {
                 self.backup = backup_selector(&output.stdout);
@@ -138,6 +131,38 @@ impl<'a> Team<'a> {
         };
         let (dir, cause) = (self.dir.clone(), mistake.cause(&self.project));
         dir.with_defect(mistake, || self.require_refusal(&line, cause, before))
+    }
+
+    /// Deploys, and follows the remedy for each expected conflict. Returns the output of the last attempt.
+    fn deploy_over_adopted_files(
+        &mut self,
+        line: &str,
+        conflicts: &[Conflict],
+        before: &Model,
+    ) -> Result<CommandOutput, Violation> {
+        let (earlier, mut remaining) = (self.latest_release(), Vec::from_iter(conflicts));
+        loop {
+            let output = self.execute(User::Developer, line, WAIT_SECONDS_MAX);
+            if output.is_success() {
+                let missed = remaining.iter().find(|conflict| conflict.is_certain);
+                return missed
+                    .map_or(Ok(output), |conflict| Err(Violation::NotRefused { cause: conflict.file }));
+            }
+            let remedy = overwrite_command(&output).unwrap_or_default();
+            let copied = remedy.split(' ').nth(2);
+            let Some(index) = remaining.iter().position(|conflict| copied == Some(conflict.file)) else {
+                return Ok(output);
+            };
+            if self.latest_release() != earlier {
+                return Err(Violation::NotRefused { cause: remaining[index].file });
+            }
+            // Each remedy changes what the replicas serve.
+            if remaining.len() == conflicts.len() {
+                judge_replicas(before, &mut Visitors::new(self.cluster, &self.project, self.stack))?;
+            }
+            self.run(User::Developer, &remedy)?;
+            remaining.remove(index);
+        }
     }
 
     /// Copies the ignored file to a fresh clone, after the refusal of the upload that would delete it.
@@ -440,6 +465,13 @@ impl<'a> Team<'a> {
         };
         env
     }
+}
+
+/// Returns the first command that a refusal offers for replacing a file of a volume.
+fn overwrite_command(output: &CommandOutput) -> Option<String> {
+    let printed = format!("{}\n{}", output.stdout, output.stderr);
+    let (_, rest) = printed.split_once("overwrite it with `")?;
+    rest.split_once('`').map(|(command, _)| command.to_owned())
 }
 
 /// Returns the id that `backup run` has printed. Earlier releases print none, and are given the time.
