@@ -52,7 +52,7 @@ pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFil
     let origin = project.first().and_then(|file| file.origin.as_deref());
     let [last, project] = [last, project].map(by_path);
     let mut comparison = Comparison { last, project, origin, volume, written_folders: BTreeSet::new() };
-    comparison.written_folders = comparison.find_written_folders();
+    comparison.written_folders = &comparison.find_written_folders() - &comparison.find_rebuilt_folders();
     let paths: BTreeSet<&str> = comparison.last.keys().chain(comparison.project.keys()).copied().collect();
     let changes = paths.into_iter().filter(|path| !path.is_empty());
     changes
@@ -107,6 +107,10 @@ fn is_of_adopted_checkout(file: &ProjectFile) -> bool {
     file.origin.as_deref() == Some(ADOPTED_ORIGIN)
 }
 
+fn is_ignored_file(file: &ProjectFile) -> bool {
+    file.git_status == Some(GitStatus::Ignored) && file.kind != ProjectFileKind::Directory
+}
+
 fn by_path(files: &[ProjectFile]) -> Files<'_> {
     files.iter().map(|file| (file.path.as_str(), file)).collect()
 }
@@ -119,18 +123,14 @@ struct Comparison<'a> {
     /// The directory from which the project was packed.
     origin: Option<&'a str>,
     volume: &'a VolumeFiles,
-    /// The folders that directly contain a written file.
+    /// The folders that directly contain a written file, and get no new build.
     written_folders: BTreeSet<&'a str>,
 }
 
 impl<'a> Comparison<'a> {
     /// Adopted files beside ignored files that were delivered are earlier build output, and no uploads.
     fn find_written_folders(&self) -> BTreeSet<&'a str> {
-        let is_output = |file: &&ProjectFile| {
-            file.git_status == Some(GitStatus::Ignored)
-                && file.kind != ProjectFileKind::Directory
-                && self.has(&self.last, &file.path)
-        };
+        let is_output = |file: &&ProjectFile| is_ignored_file(file) && self.has(&self.last, &file.path);
         let with_output: BTreeSet<&str> =
             self.last.values().copied().filter(is_output).map(|file| parent(&file.path)).collect();
         let written = self.volume.iter().filter(|(path, entry)| {
@@ -141,6 +141,22 @@ impl<'a> Comparison<'a> {
                 || self.has(&self.project, path))
         });
         written.map(|(path, _)| parent(path)).collect()
+    }
+
+    /// Returns the folders in which this delivery replaces an ignored file, also before an interruption. They have build
+    /// output, which has to arrive whole. Hidden files, such as `.env` or `.DS_Store`, are no sign of that.
+    fn find_rebuilt_folders(&self) -> BTreeSet<&'a str> {
+        let mut folders = BTreeSet::new();
+        for (&path, &new) in &self.project {
+            let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+            let is_output = is_ignored_file(new) && !name.starts_with('.');
+            let is_changed =
+                self.last.get(path).is_some_and(|old| VolumeEntry::of(old) != VolumeEntry::of(new));
+            if is_output && is_changed && (self.is_delivered(path) || self.has(&self.project, path)) {
+                folders.insert(folder);
+            }
+        }
+        folders
     }
 
     fn action(&self, path: &str) -> Option<FileAction> {

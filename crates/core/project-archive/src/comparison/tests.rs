@@ -93,6 +93,20 @@ fn ignored_files_do_not_enter_written_folders_and_untracked_ones_are_not_removed
     ]);
 }
 
+#[test]
+fn folder_in_which_an_ignored_file_is_replaced_gets_the_whole_build() {
+    check(&[
+        ["!d/index=1", "!d/index=2 !d/new=2", "d/index=1 d/map=9", "Update d/index, Add d/new"],
+        ["!d/index=1", "!d/index=2 !d/new=2", "d/index=2 d/map=9", "Present d/index, Add d/new"],
+        ["!d/index=1", "!d/index=2 !d/new=2", "d/index=9 d/map=9", "Skip d/index, Skip d/new"],
+        ["!d/index=1", "!d/index=1 !d/new=2", "d/index=1 d/map=9", "Skip d/new"],
+        ["!d/index=1", "!d/index=2 !d/map=2", "d/index=1 d/map=9", "Update d/index, Skip d/map"],
+        ["d/index=1", "d/index=2 !d/new=2", "d/index=1 d/map=9", "Update d/index, Skip d/new"],
+        ["!.env=1", "!.env=2 !new=2", ".env=1 log=9", "Update .env, Skip new"],
+        ["!index=1", "!index=2 !up/new=2", "index=1 up/photo=9", "Update index, Skip up/new"],
+    ]);
+}
+
 /// Words for [`files`], in which `a` is a file or a directory.
 fn tree() -> impl Strategy<Value = String> {
     let word = |path: &str| proptest::string::string_regex(&format!("([?!]?{path}=[123] )?")).unwrap();
@@ -126,10 +140,10 @@ fn deliver(manifest: &mut Vec<ProjectFile>, words: &str, volume: &mut VolumeFile
 
 #[test]
 fn skipped_file_arrives_once_git_tracks_it() {
-    let (mut manifest, mut volume) = (files("!env=1"), volume("env=1 log=9"));
+    let (mut manifest, mut volume) = (files("!.env=1"), volume(".env=1 log=9"));
 
-    assert_eq!(deliver(&mut manifest, "!env=2 !new=1", &mut volume), ["new"]);
-    assert_eq!(deliver(&mut manifest, "!env=2 new=1", &mut volume), [""; 0]);
+    assert_eq!(deliver(&mut manifest, "!.env=2 !new=1", &mut volume), ["new"]);
+    assert_eq!(deliver(&mut manifest, "!.env=2 new=1", &mut volume), [""; 0]);
 }
 
 /// Like [`files`], for a project in this directory.
