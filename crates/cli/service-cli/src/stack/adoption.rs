@@ -13,7 +13,7 @@ use project_archive::{BYTES_MAX, ENTRIES_MAX, Entry, Tree, tree};
 
 use super::git::FileStatuses;
 use super::planning::Planning;
-use super::volume_source::{has_database_files, is_local_sqlite};
+use super::volume_source::{has_database_files, is_ignored_cache, is_local_sqlite};
 
 /// The names of untracked files that no application writes.
 const SETTINGS: [&str; 2] = [".git", ".env"];
@@ -98,7 +98,8 @@ impl LocalEntry {
 
     /// Adds the adopted files and links at or below this entry, and the directories that were searched.
     fn list_originals(&self, git: &FileStatuses, adopted_at: i64, found: &mut Tree) {
-        if self.is_database(git) || !(self.metadata.is_dir() || self.is_adopted(git, adopted_at)) {
+        let is_omitted = self.is_database(git) || is_ignored_cache(&self.name, git);
+        if is_omitted || !(self.metadata.is_dir() || self.is_adopted(git, adopted_at)) {
             return;
         }
         let depth = Path::new(&self.name).components().count();
@@ -258,6 +259,19 @@ mod tests {
         for (count, expected) in [(0, ""), (1, "a"), (2, "a film"), (3, "a up up/b")] {
             assert_eq!(originals(with_room(count), dir.path()), expected, "{count}");
         }
+    }
+
+    #[test]
+    fn ignored_cache_is_no_original() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("__pycache__")).unwrap();
+        for name in ["__pycache__/a", ".eslintcache", "build"] {
+            fs::write(dir.path().join(name), "1").unwrap();
+        }
+
+        let added = add_originals(&mut tree::empty(), dir.path(), &FileStatuses::tracking("main"), i64::MAX);
+
+        assert_eq!(Vec::from_iter(added), ["build"]);
     }
 
     #[test]

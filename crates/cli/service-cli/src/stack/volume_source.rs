@@ -83,6 +83,9 @@ impl VolumeSource<'_> {
             if self.adopted_at.is_some_and(|time| is_adopted(&path, name, self.statuses, time)) {
                 return true;
             }
+            if !self.is_new && is_ignored_cache(name, self.statuses) {
+                return true;
+            }
             if is_omitted(name) {
                 omitted.push(name.to_owned());
                 return true;
@@ -141,8 +144,17 @@ pub(super) fn has_database_files(dir: &Path) -> bool {
             .any(|name| *name != model::EXCLUSIVE_MARKER && dir.join(name).exists())
 }
 
+/// Returns `true` for a cache of a tool that Git ignores. Each computer has another version, and none needs that of another.
+pub(super) fn is_ignored_cache(name: &str, statuses: &FileStatuses) -> bool {
+    name.split('/').any(is_cache) && statuses.ignores_all_of(name)
+}
+
 fn belongs_to_tool(file_name: &str) -> bool {
-    TOOL_NAMES.contains(&file_name) || (file_name.starts_with('.') && file_name.ends_with("cache"))
+    TOOL_NAMES.contains(&file_name) || is_cache(file_name)
+}
+
+fn is_cache(file_name: &str) -> bool {
+    file_name == "__pycache__" || (file_name.starts_with('.') && file_name.ends_with("cache"))
 }
 
 #[cfg(test)]
@@ -219,6 +231,20 @@ mod tests {
             r"printf 'SQLite format 3\0' | tee .cache geocache main >/dev/null && touch geocache-wal";
 
         assert_eq!(read(script, true).unwrap(), [".cache geocache geocache-wal main", "", "geocache"]);
-        assert_eq!(read(script, false).unwrap(), [".cache main", "", ""]);
+        assert_eq!(read(script, false).unwrap(), ["main", "", ""]);
+    }
+
+    #[test]
+    fn existing_volume_gets_no_ignored_cache() {
+        let script = "mkdir __pycache__ cache && touch __pycache__/a .eslintcache";
+        let all = ".eslintcache __pycache__ __pycache__/a cache main";
+        for (statuses, is_new, expected) in [
+            (FileStatuses::tracking("main"), false, "cache main"),
+            (FileStatuses::tracking("main"), true, all),
+            (FileStatuses::tracking("__pycache__/a"), false, "__pycache__ __pycache__/a cache main"),
+            (FileStatuses::default(), false, all),
+        ] {
+            assert_eq!(read_with(&statuses, script, is_new).unwrap(), [expected, "", ""]);
+        }
     }
 }
