@@ -36,8 +36,6 @@ pub(crate) struct ProjectFiles {
     pub bindings: BTreeMap<String, String>,
     /// See [`model::StackInput::host_files`].
     pub host_files: BTreeSet<u64>,
-    /// A line for each missing file whose running archive stays.
-    pub kept_files: Vec<String>,
     risk_facts: DeploymentFacts,
 }
 

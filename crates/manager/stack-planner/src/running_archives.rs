@@ -1,6 +1,7 @@
 //! The archives that the services run, from which a client packs only the differences.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use engine_json::{Mount, ProjectMount, SourceContent};
 use image_reference::ProjectArchive;
@@ -12,16 +13,24 @@ impl Planner<'_> {
     pub(crate) fn add_running_archives(&mut self) {
         let mut archives = BTreeMap::new();
         for query in &self.queries.client.sources {
-            let mounts = self.request.project.mounts.iter().filter(|mount| mount.source == query.path);
-            let running: Vec<&Mount> = mounts.filter_map(|mount| self.running_mount(mount)).collect();
-            let archive = running.iter().find_map(|mount| self.archive_of(mount));
+            let archive = self.running_archive(&query.path);
             let is_volume = query.content == SourceContent::ExistingVolume
-                && running.iter().all(|mount| mount.kind != "bind");
+                && self.running_mounts(&query.path).iter().all(|mount| mount.kind != "bind");
             if archive.is_some() || is_volume {
                 archives.insert(query.path.clone(), archive);
             }
         }
         self.queries.client.running_archives = archives;
+    }
+
+    /// Returns the archive that the services run for a path of the client.
+    pub(crate) fn running_archive(&self, path: &Path) -> Option<String> {
+        self.running_mounts(path).iter().find_map(|mount| self.archive_of(mount))
+    }
+
+    fn running_mounts(&self, path: &Path) -> Vec<&Mount> {
+        let mounts = self.request.project.mounts.iter().filter(|mount| mount.source == path);
+        mounts.filter_map(|mount| self.running_mount(mount)).collect()
     }
 
     fn running_mount(&self, mount: &ProjectMount) -> Option<&Mount> {

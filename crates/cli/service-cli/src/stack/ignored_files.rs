@@ -22,7 +22,7 @@ pub(super) async fn lacking(
     let is_absent = |name: &String| {
         tree.get(name).is_none_or(|entry| entry.is_directory() && files_in(tree, name).next().is_none())
     };
-    let files = deployed.iter().filter(|file| file.kind != ProjectFileKind::Directory);
+    let files = deployed.iter().filter(|file| !is_directory(file));
     let mut absent = BTreeSet::from_iter(files.map(|file| file.path.clone()));
     absent.retain(|name| is_absent(name) && git.of(name) == GitStatus::Ignored);
     let directories = absent.iter().flat_map(|name| parents(name));
@@ -44,6 +44,28 @@ pub(super) async fn lacking(
         }
     }
     Ok(lacking)
+}
+
+/// Returns `true` if `tree` has all that is deployed outside of the `lacking` paths, and nothing else. Git restores neither
+/// the mode of a directory nor an empty one.
+pub(super) fn is_only_difference(
+    lacking: &BTreeSet<String>,
+    deployed: &[ProjectFile],
+    tree: &Tree,
+) -> Result<bool> {
+    let mut local = if tree.is_empty() { Vec::new() } else { project_archive::pack("", "", tree)?.files };
+    let directories: BTreeSet<&String> =
+        deployed.iter().filter(|it| is_directory(it)).map(|it| &it.path).collect();
+    local.retain(|file| !(is_directory(file) && directories.contains(&file.path)));
+    let is_lacking = |name: &str| lacking.contains(name) || parents(name).any(|it| lacking.contains(it));
+    let is_expected = |file: &&ProjectFile| {
+        !is_directory(file) && (tree.contains_key(&file.path) || !is_lacking(&file.path))
+    };
+    Ok(deployed.iter().filter(is_expected).eq(&local))
+}
+
+fn is_directory(file: &ProjectFile) -> bool {
+    file.kind == ProjectFileKind::Directory
 }
 
 fn parents(name: &str) -> impl Iterator<Item = &str> {
@@ -70,15 +92,26 @@ mod tests {
 
     #[tokio::test]
     async fn ignored_path_is_lacking_only_if_the_checkout_has_nothing_of_it() {
-        for (source, edit, expected) in [
-            ("site", "true", &[][..]),
-            ("site", "rm -r page local.ini certs dist/a; touch other.ini", &["certs", "dist/a", "local.ini"]),
-            ("site", "rm local.ini certs/key; mkdir local.ini", &["certs", "local.ini"]),
-            ("site", "mv dist/a dist/b; mv certs/key certs/new", &[]),
-            ("site", "git rm -q page", &[]),
-            ("site/certs", "rm -r certs", &[""]),
-            ("site/local.ini", "rm local.ini", &[""]),
-            ("site/page", "rm page", &[]),
+        for (source, edit, expected, is_kept) in [
+            ("site", "true", &[][..], true),
+            (
+                "site",
+                "rm -r page local.ini certs dist/a; touch other.ini",
+                &["certs", "dist/a", "local.ini"],
+                false,
+            ),
+            ("site", "rm local.ini certs/key; mkdir local.ini", &["certs", "local.ini"], false),
+            ("site", "rm -r local.ini certs dist/a", &["certs", "dist/a", "local.ini"], true),
+            ("site", "rm certs/key; chmod 700 certs", &["certs"], true),
+            ("site", "rm -r certs; echo 2 >page", &["certs"], false),
+            ("site", "rm -r certs; chmod +x page", &["certs"], false),
+            ("site", "rm -r certs; git rm -q page", &["certs"], false),
+            ("site", "rm -r certs; mkdir new", &["certs"], false),
+            ("site", "mv dist/a dist/b; mv certs/key certs/new", &[], false),
+            ("site", "git rm -q page", &[], false),
+            ("site/certs", "rm -r certs", &[""], true),
+            ("site/local.ini", "rm local.ini", &[""], true),
+            ("site/page", "rm page", &[], false),
         ] {
             let dir = checkout(&format!(
                 "mkdir -p site/certs site/dist; cd site; touch page local.ini certs/key dist/a dist/.gitkeep
@@ -88,9 +121,11 @@ mod tests {
             let deployed =
                 project_archive::pack("shop", "", &read(&Path::new("old").join(source))).unwrap().files;
             let git = FileStatuses::read(&dir.path().join(source)).await.unwrap();
+            let local = read(Path::new(source));
 
-            let lacking = lacking(&deployed, &read(Path::new(source)), &git).await.unwrap();
+            let lacking = lacking(&deployed, &local, &git).await.unwrap();
 
+            assert_eq!(is_only_difference(&lacking, &deployed, &local).unwrap(), is_kept, "{source}: {edit}");
             assert_eq!(Vec::from_iter(lacking), expected, "{source}: {edit}");
         }
     }

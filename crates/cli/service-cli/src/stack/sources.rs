@@ -204,8 +204,8 @@ impl Archives {
         Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new, adopted_at }.read(answer)?)
     }
 
-    /// Reports the deployed paths of an upload that Git ignores and this checkout lacks. Returns `true` if the source is a
-    /// missing single file of that kind, for which the running archive stands.
+    /// Reports the deployed paths of an upload that Git ignores and this checkout lacks. Returns `true` if the upload
+    /// has no other difference, so that the running archive stands for it.
     async fn check_ignored_files(
         &self,
         context: &Context,
@@ -215,19 +215,23 @@ impl Archives {
         answer: &mut PackedSource,
     ) -> Result<bool> {
         let deployed: Vec<ProjectFile> = self.ask_cluster(context, running, "").await?.unwrap_or_default();
-        let lacking = ignored_files::lacking(&deployed, tree, git).await?;
-        let path_of = |name: &String| PathBuf::from_iter(answer.query.path.join(name).components());
+        let mut lacking = ignored_files::lacking(&deployed, tree, git).await?;
+        let root = &answer.query.path;
+        let path_of = |name: &String| PathBuf::from_iter(root.join(name).components());
         let mut paths = Vec::from_iter(lacking.iter().map(path_of));
         paths.retain(|path| !self.mounts_variables || self.replaced_env_file.as_ref() != Some(path));
-        if !paths.is_empty() {
-            answer.omission = Some(Omission { paths, reason: "Git ignores them".to_owned() });
-        }
-        if !tree.is_empty() {
+        if paths.is_empty() {
+            ensure!(!tree.is_empty(), "it does not exist: provide it, or remove its mount");
             return Ok(false);
         }
-        ensure!(answer.omission.is_some(), "it does not exist: provide it, or remove its mount");
-        *tree = tree::empty();
-        Ok(deployed.iter().all(|file| file.kind != ProjectFileKind::Directory))
+        answer.omission = Some(Omission { paths, reason: "Git ignores them".to_owned() });
+        // A deployed `.env` would hide that the stored variables have replaced it.
+        lacking.retain(|name| self.replaced_env_file != Some(path_of(name)));
+        let is_kept = ignored_files::is_only_difference(&lacking, &deployed, tree)?;
+        if tree.is_empty() {
+            *tree = tree::empty();
+        }
+        Ok(is_kept)
     }
 
     /// Returns the files of the running archive that the commit has, but not this checkout. They are no deletions.

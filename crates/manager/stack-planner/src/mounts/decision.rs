@@ -184,7 +184,7 @@ fn new_location(facts: &Facts, source: &Source) -> Decision {
     }
 }
 
-/// If so, no empty directory replaces them: a missing source is refused, or keeps a single ignored file.
+/// If so, no empty directory replaces them: a missing source is refused, or keeps its ignored files.
 pub(super) fn has_uploaded_files(facts: &Facts, source: &Source) -> bool {
     let Some(Running::Uploaded(old)) = facts.running(source) else { return false };
     project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())

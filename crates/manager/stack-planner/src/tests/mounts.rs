@@ -261,7 +261,7 @@ async fn label_of_former_fallback_archives_is_no_difference() {
 }
 
 #[tokio::test]
-async fn ignored_path_that_a_checkout_lacks_is_kept_as_a_single_file_or_refused() {
+async fn ignored_path_that_a_checkout_lacks_is_kept_with_the_running_archive_or_refused() {
     let manager = TestManager::new().await;
     let first = plan_with(&manager, site("/srv", true, None), &["a"], &[]).await.unwrap();
     commit(&manager, &first).await.unwrap();
@@ -288,11 +288,11 @@ async fn ignored_path_that_a_checkout_lacks_is_kept_as_a_single_file_or_refused(
         request
     };
 
-    for _ in 0..2 {
+    for is_repeated in [false, true] {
         let plan = plan_with(&manager, lacking(&running, &[]), &["a"], &[]).await.unwrap();
         commit(&manager, &plan).await.unwrap();
         let line = plan.output.warnings.iter().find(|it| it.contains("keeping the deployed ./site")).unwrap();
-        assert!(!plan.output.repeated.contains(line));
+        assert_eq!(plan.output.repeated.contains(line), is_repeated);
     }
     let Outcome::Refused(refused) = outcome(&manager, &lacking(&other, &[]), &observed).await else {
         panic!("the plan is not refused");
