@@ -218,9 +218,10 @@ fn working_copy_is_deployed_without_needless_refusals() {
     // A mount that gets `:ro` keeps its volume, unless it asks for an upload.
     shop.deploy_after("sed -i 's,:/app,&:ro,' compose.yaml && rm -r src/.venv").prints(&["./src: volume"]);
     let upload = "{type: bind, source: ./conf, target: /conf, read_only: true, bind: {x-ship: true}}";
+    drover.run("exec shop_web touch /conf/written").success();
     shop.deploy_after(&format!("sed -i \"s#'./conf:/conf'#{upload}#\" compose.yaml"))
         .fails_with(&["abandoned-data"]);
-    shop.sh("drover stack deploy --resolve-image never --accept-risk abandoned-data shop")
+    shop.deploy_after("drover exec shop_web rm /conf/written")
         .prints(&["./conf: uploaded read-only"]);
 
     shop.deploy_after("sed -i 's,port: 3000,port: 80,' compose.yaml")

@@ -29,6 +29,8 @@ pub struct DeliveryPlan {
     /// For a host path: some of the files that the project lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub extra_files: Vec<String>,
+    /// For a request without files: set if the volume has nothing but what deliveries have put there.
+    pub is_as_delivered: bool,
     /// The reason why the node has not answered.
     pub error: String,
 }

@@ -98,6 +98,14 @@ pub fn next_manifest(
     manifest.into_values().collect()
 }
 
+/// Returns `true` if a volume has nothing that is written or adopted. Any directory that the manifest lacks may have data.
+pub fn is_as_delivered(last: &[ProjectFile], volume: &VolumeFiles) -> bool {
+    let last = by_path(last);
+    volume.iter().all(|(path, entry)| {
+        last.get(path.as_str()).is_some_and(|old| !is_original(old) && VolumeEntry::of(old) == *entry)
+    })
+}
+
 /// Returns `true` for an entry of an archive or a manifest that stands for an adopted file.
 pub fn is_original(file: &ProjectFile) -> bool {
     file.git_status.is_none() && is_of_adopted_checkout(file)

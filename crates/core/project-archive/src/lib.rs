@@ -21,7 +21,9 @@ mod unpacked;
 use std::io;
 use std::path::PathBuf;
 
-pub use comparison::{VolumeEntry, VolumeFiles, compare, has_same_mode, is_original, next_manifest};
+pub use comparison::{
+    VolumeEntry, VolumeFiles, compare, has_same_mode, is_as_delivered, is_original, next_manifest,
+};
 pub use identity::path_identity;
 pub use list::{list, list_over};
 pub use pack::{Packed, Source, pack};

@@ -318,6 +318,7 @@ components:
               Action: {type: string, enum: [add, update, remove, present, conflict, skip]}
         ChangedAt: {type: object, additionalProperties: {type: integer}, description: 'For a host path, the time of the last change of each entry, in nanoseconds.'}
         ExtraFiles: {type: array, items: {type: string}, description: 'For a host path, some of the files that the request lacks.'}
+        IsAsDelivered: {type: boolean, description: 'For a request without files, whether the volume has nothing but what deliveries have put there.'}
         Error: {type: string, description: The reason why the node has not answered.}
     ClusterTag:
       type: object

@@ -32,6 +32,7 @@ mod tests;
 mod trial;
 mod unset_variables;
 mod unused_objects;
+mod unwritten_volumes;
 
 pub use commit::CommitError;
 pub use mounts::{eligible_nodes, stack_project};

@@ -109,7 +109,8 @@ impl Planner<'_> {
         deployment.risks.extend(changes.iter().filter_map(|change| self.lfs_risk(change)));
         let facts = RiskFacts { deployment: Some(Arc::new(deployment)), ..RiskFacts::default() };
         let mut trial = try_services(dry_run.clone(), &changes, &order, &facts);
-        let mut assessment = control::assess(&initial, &removed, &trial.writes, &trial.view);
+        let mut assessment = self.assess(&initial, &removed, &mut trial, &mut changes);
+        self.check_progress()?;
         assessment.risks.splice(0..0, checkout_risks);
         let records = self.decide_on_risks(assessment, &changes);
         self.check_progress()?;

@@ -107,6 +107,22 @@ fn folder_in_which_an_ignored_file_is_replaced_gets_the_whole_build() {
     ]);
 }
 
+#[test]
+fn volume_is_as_delivered_until_something_is_written() {
+    for (last, present, expected) in [
+        ("a=1 !d/b=1", "a=1 d/b=1", true),
+        ("a=1 b=1", "a=1", true),
+        ("a=1", "a=9", false),
+        ("a=1", "a=1 b=9", false),
+        ("a=1", "a=1 up/", false),
+        ("db/", "db=database", false),
+        ("^a=1", "a=1", false),
+        ("", "a=1", false),
+    ] {
+        assert_eq!(is_as_delivered(&files(last), &volume(present)), expected, "{last} | {present}");
+    }
+}
+
 /// Words for [`files`], in which `a` is a file or a directory.
 fn tree() -> impl Strategy<Value = String> {
     let word = |path: &str| proptest::string::string_regex(&format!("([?!]?{path}=[123] )?")).unwrap();

@@ -85,7 +85,11 @@ async fn plan_version(
             request.project.deleted_files.insert(source, names);
         }
         observed.host_files.extend(queries.nodes.host_files.into_keys().map(|key| (key, comparison.clone())));
-        assert!(queries.nodes.archives.is_empty() && queries.nodes.deliveries.is_empty());
+        assert!(queries.nodes.archives.is_empty() && queries.nodes.deliveries.values().all(Vec::is_empty));
+        let plans = vec![comparison.clone(); nodes.len()];
+        observed
+            .deliveries
+            .extend(queries.nodes.deliveries.into_keys().map(|volume| (volume, plans.clone())));
     }
 }
 
@@ -181,6 +185,33 @@ async fn data_at_the_source_on_another_computer_is_not_left_behind() {
         refusal.contains("abandoned-data") && refusal.contains("`drover stack deploy shop`"),
         "{refusal}"
     );
+}
+
+#[tokio::test]
+async fn volume_that_is_as_delivered_is_left_without_a_risk() {
+    for (nodes, answer, is_refused) in [
+        (&["a"][..], json!({"IsAsDelivered": true}), false),
+        (&["a"], json!({"IsAsDelivered": false}), true),
+        (&["a"], json!({"Error": "timeout"}), true),
+        (&[], json!({"IsAsDelivered": true}), true),
+    ] {
+        let manager = TestManager::new().await;
+        let first = plan_with(&manager, site("/srv", false, None), &["a"], &[]).await.unwrap();
+        commit(&manager, &first).await.unwrap();
+        let volume = manager.service("shop_web").spec.task.container.mounts[0].source.clone();
+        let mut node = model::Node::clone(manager.view().node(manager.node).unwrap());
+        let with_volume = testkit::notation::parse(&format!("node a volume={volume}"));
+        node.description.clone_from(&with_volume.nodes().next().unwrap().description);
+        manager.put(vec![store::Change::Put(node.into())]).await;
+        let (unmounted, answer) = (request(&[("web", json!({}))]), from_value(answer).unwrap());
+
+        let result = plan_version(&manager, unmounted, nodes, "1", &answer).await;
+
+        match result {
+            Ok(plan) => assert!(!is_refused && commit(&manager, &plan).await.is_ok(), "{answer:?}"),
+            Err(text) => assert!(is_refused && text.contains("abandoned-data"), "{answer:?}: {text}"),
+        }
+    }
 }
 
 #[tokio::test]

@@ -99,6 +99,20 @@ fn edits_arrive_and_are_taken_back_beside_written_files() {
 }
 
 #[test]
+fn only_a_plan_without_files_finds_a_volume_as_delivered() {
+    let host = Host::new();
+    let (first, volumes) = (version(&host, "first", "a=1 d/b=1"), host.open());
+    let data = create(&volumes, &first);
+    let is_as_delivered =
+        |files: &[ProjectFile]| volumes.plan_delivery("data", &first.files, files).unwrap().is_as_delivered;
+    assert!(is_as_delivered(&[]));
+
+    write(&data.join("d/b"), "9");
+
+    assert!(!is_as_delivered(&[]) && !is_as_delivered(&first.files));
+}
+
+#[test]
 fn sqlite_database_with_a_journal_counts_as_written() {
     let host = Host::new();
     let (first, second) = (version(&host, "first", "app.db=1"), version(&host, "second", "app.db=2"));
