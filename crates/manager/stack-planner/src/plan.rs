@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use control::{DryRun, RiskFacts, TriedWrite};
 use engine_json::{ObjectKind, PlanAction, PlanStep, RegistryAuth, ReportedRisks, StackPlan, StackRequest};
-use model::{DeploymentRecord, NetworkSpec, ReleaseState, ReleaseStep, Secret};
-use store::View;
+use model::{CopyState, DeploymentRecord, NetworkSpec, ReleaseState, ReleaseStep, Secret, VolumeBinding};
+use store::{Change, View};
 
 use crate::mounts::ProjectFiles;
 use crate::planner::{Planner, stack_objects};
@@ -139,7 +139,7 @@ impl Planner<'_> {
         let notes = self.mark_repeated(&trial.writes, &unchanged);
         Some(Plan {
             output: StackPlan::default(),
-            view: trial.view,
+            view: self.with_planned_bindings(trial.view, &files),
             writes: trial.writes,
             bindings: files.bindings,
             steps,
@@ -150,6 +150,18 @@ impl Planner<'_> {
             versioned_secrets: self.versioned_secrets(),
             record: self.deployment_record(notes, &files.host_files),
         })
+    }
+
+    /// Adds the bindings that precede the release, so that a forecast places the replicas with their data.
+    fn with_planned_bindings(&self, mut view: View, files: &ProjectFiles) -> View {
+        let adopted = self.output.adoptions.iter().map(|adoption| (&adoption.volume, &adoption.node_id));
+        for (name, node) in adopted.chain(&files.bindings) {
+            let Ok(node) = node.parse() else { continue };
+            let mut binding = VolumeBinding::new(name);
+            binding.copies.entry(node).or_default().state = CopyState::Created(None);
+            view.apply_unchecked(&Change::Put(binding.into()));
+        }
+        view
     }
 
     /// Gives the services their images, and finds their differences.

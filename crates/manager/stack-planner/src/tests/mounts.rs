@@ -93,6 +93,11 @@ async fn plan_version(
     }
 }
 
+/// Returns the nodes on which a forecast finds a volume or host directory.
+fn bound_nodes(plan: &Plan, name: &str) -> Vec<model::NodeId> {
+    plan.view.volume_binding(name).unwrap().copies.keys().copied().collect()
+}
+
 fn description(plan: &Plan) -> &str {
     &plan.output.steps[0].project_mounts[0].description
 }
@@ -224,6 +229,7 @@ async fn shipped_host_path_is_adopted_without_a_risk() {
 
     assert_eq!(Vec::from_iter(plan.output.adoptions.iter().map(|it| it.path.as_str())), ["/srv/site"]);
     assert!(description(&plan).ends_with("with a copy of /srv/site on node a"));
+    assert_eq!(bound_nodes(&plan, &plan.output.adoptions[0].volume), [manager.node]);
 }
 
 #[tokio::test]
@@ -235,6 +241,7 @@ async fn written_host_path_is_bound_to_the_only_node_with_files() {
     let several = plan_with(&manager, request(), &["a", "b"], &[]).await.err().unwrap();
 
     assert_eq!(one.bindings["/srv/site"], manager.node.to_string());
+    assert_eq!(bound_nodes(&one, "/srv/site"), [manager.node]);
     assert_eq!(one.writes[0].spec.labels.get(label::HOST_DIRECTORIES.name).unwrap(), "/srv/site");
     assert!(several.contains("missing-directory") && several.contains(": a, b"), "{several}");
 }
