@@ -221,8 +221,7 @@ fn working_copy_is_deployed_without_needless_refusals() {
     drover.run("exec shop_web touch /conf/written").success();
     shop.deploy_after(&format!("sed -i \"s#'./conf:/conf'#{upload}#\" compose.yaml"))
         .fails_with(&["abandoned-data"]);
-    shop.deploy_after("drover exec shop_web rm /conf/written")
-        .prints(&["./conf: uploaded read-only"]);
+    shop.deploy_after("drover exec shop_web rm /conf/written").prints(&["./conf: uploaded read-only"]);
 
     shop.deploy_after("sed -i 's,port: 3000,port: 80,' compose.yaml")
         .fails_with(&["listen on port 3000, and not on port 80"]);

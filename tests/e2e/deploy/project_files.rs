@@ -76,15 +76,16 @@ fn files_follow_their_services_and_data_stays() {
     drover.run(&format!("{PSQL} 'insert into notes values (31337)'")).success();
     Site::at(lab.address("m1"), 9090).wait_for_page("/api/v1/rules", &["ShopIsDown"]);
 
+    shop(&lab, &second, "plan").prints(&["a database, which gets no later files"]);
     let unchanged = shop(&lab, &second, "deploy -d").prints(&["Keeping services"]);
     assert!(!unchanged.contains("Uploading"), "{unchanged}");
 
     write(&second, "html/index.html", "second page");
     write(&second, "data/late", "");
     shop(&lab, &second, "plan").prints(&["changed ./html/index.html"]);
-    let expected =
-        ["a database, which gets no later files", "Keeping service shop_db", "Updating service shop_web"];
-    shop(&lab, &second, "deploy --detach=false").prints(&expected);
+    let expected = ["Mounting ./html", "Keeping service shop_db", "Updating service shop_web"];
+    let edited = shop(&lab, &second, "deploy --detach=false").prints(&expected);
+    assert_eq!(edited.matches("Mounting").count(), 1, "{edited}");
     site.wait_for_page("/", &["second page"]);
     drover.run("stack rollback shop").success();
     site.wait_for_page("/", &["first page"]);

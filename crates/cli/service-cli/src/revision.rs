@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use engine_json::{Difference, diff_json};
 
-use crate::difference::diff_lines;
+use crate::difference::field_lines;
 
 const CHANGES_CHARACTERS_MAX: usize = 60;
 
@@ -111,7 +111,7 @@ pub(crate) fn differences(before: Option<&ServiceSpec>, after: &ServiceSpec) -> 
     differences
 }
 
-/// Returns a spec as JSON in which each secret, config and mount starts with what tells it from others, since long values
+/// Returns a spec as JSON in which each secret and config starts with what tells it from others, since long values
 /// are truncated.
 fn comparable(spec: &ServiceSpec) -> Value {
     let mut value = json!(spec);
@@ -120,14 +120,11 @@ fn comparable(spec: &ServiceSpec) -> Value {
             *reference = json!([reference[name], reference["File"]]);
         }
     }
-    let mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
-    let values = value["TaskTemplate"]["ContainerSpec"]["Mounts"].as_array_mut().into_iter().flatten();
-    for (mount, value) in mounts.zip(values) {
-        if let Some(version) = project_version(mount) {
-            *value = json!([format!("{}: project files {version}", mount.target), value]);
-        }
-    }
     value
+}
+
+fn mounts(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
+    spec.task_template.container_spec.iter().flat_map(|container| &container.mounts)
 }
 
 /// Returns the short digest of the files of the project that a mount shows or delivers.
@@ -141,8 +138,14 @@ fn project_version(mount: &Mount) -> Option<String> {
 /// Describes the image of a spec, and its differences.
 pub(crate) fn details(before: Option<&ServiceSpec>, after: &ServiceSpec) -> Vec<String> {
     let mut lines = vec![format!("image {}", after.image())];
-    for Difference { field, from, to } in differences(before, after) {
-        lines.extend(diff_lines(&from, &to).iter().map(|line| format!("{field}: {line}")));
+    lines.extend(differences(before, after).iter().flat_map(field_lines));
+    for mount in mounts(after) {
+        let earlier = before.into_iter().flat_map(mounts).find(|it| it.target == mount.target);
+        if let Some((old, new)) = earlier.and_then(project_version).zip(project_version(mount))
+            && old != new
+        {
+            lines.push(format!("project files in {}: {old} → {new}", mount.target));
+        }
     }
     lines
 }
@@ -159,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changed_project_files_are_told_apart_although_their_lines_are_truncated() {
+    fn changed_project_files_take_one_line_without_json() {
         let [before, after] = ["a", "b"].map(|digit| {
             let labels = json!({(label::PROJECT_SOURCE.name): format!("project.invalid/shop@sha256:{}", digit.repeat(64))});
             let mount = json!({"Type": "volume", "Source": "shop_conf", "Target": "/conf", "VolumeOptions": {"Labels": labels}});
@@ -168,7 +171,6 @@ mod tests {
 
         let lines = details(Some(&before), &after);
 
-        assert!(lines[1].contains(r#"- ["/conf: project files aaaaaaaaaaaa""#), "{lines:?}");
-        assert!(lines[2].contains(r#"+ ["/conf: project files bbbbbbbbbbbb""#), "{lines:?}");
+        assert_eq!(lines[1..], ["project files in /conf: aaaaaaaaaaaa → bbbbbbbbbbbb"]);
     }
 }

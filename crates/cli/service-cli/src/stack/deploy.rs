@@ -8,8 +8,8 @@ use build_cli::TagMode;
 use clap::Args;
 use client::{Context, Error, Route, credentials};
 use engine_json::{
-    ObjectKind, PlanAction, PlanStep, Release, ReleaseAction, ReleaseState, RouteSummary, StackDeployment,
-    StackPlan, StackRequest,
+    ObjectKind, PlanAction, PlanStep, PlannedMount, Release, ReleaseAction, ReleaseState, RouteSummary,
+    StackDeployment, StackPlan, StackRequest,
 };
 use format::escape;
 use http::StatusCode;
@@ -18,6 +18,7 @@ use super::options::DeployOptions;
 use super::planning::{Planning, print_changes, print_new};
 use super::wait::{self, ReleaseWait};
 use super::{git, progress, release};
+use crate::difference::without_archives;
 use crate::service::converge::until_interrupted;
 
 /// The number of times that a deployment plans again because of simultaneous ones.
@@ -157,18 +158,19 @@ fn published_ports(request: &StackRequest) -> Vec<String> {
     names
 }
 
-/// Prints the mounts of the project's files, unless all of them stay as they are.
+/// Returns the mounts of the project's files that are new, or whose settings or files change.
+fn changed_mounts(step: &PlanStep) -> impl Iterator<Item = &PlannedMount> {
+    let difference = step.fields.iter().find(|it| it.field.ends_with(".Mounts"));
+    let [old, new] = difference.map(|it| [&it.from, &it.to].map(without_archives)).unwrap_or_default();
+    step.project_mounts.iter().filter(move |mount| {
+        let is_added = new.iter().any(|it| it.target == mount.target && !old.contains(it));
+        step.action == PlanAction::Create || is_added || !mount.changes.is_empty()
+    })
+}
+
 fn print_mounts(context: &mut Context, plan: &StackPlan) -> Result<()> {
-    let changes_mounts = |step: &PlanStep| {
-        let has_new_mounts =
-            step.action == PlanAction::Create || step.fields.iter().any(|it| it.field.ends_with(".Mounts"));
-        step.project_mounts.iter().any(|mount| has_new_mounts || !mount.changes.is_empty())
-    };
-    if !plan.steps.iter().any(changes_mounts) {
-        return Ok(());
-    }
     let mut sources: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
-    for mount in plan.steps.iter().flat_map(|step| &step.project_mounts) {
+    for mount in plan.steps.iter().flat_map(changed_mounts) {
         sources.entry((&mount.source, &mount.description)).or_default().extend(&mount.changes);
     }
     // A mount also has the changes of the mounts in it.
@@ -265,5 +267,39 @@ async fn print_result(context: &mut Context, release: &Release, ports: &[String]
     }
     for line in std::iter::once(&outcome).chain(&lines) {
         context.console.write_error_line(&escape::line(line));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_mounts_that_are_new_or_change_are_printed() {
+        let upload = |target: &str, digit: &str| {
+            let source = format!("project.invalid/shop@sha256:{}", digit.repeat(64));
+            json!({"Type": "image", "Source": source, "Target": target})
+        };
+        let volume = json!({"Type": "volume", "Source": "shop_a", "Target": "/a"});
+        let running = json!([upload("/a", "1"), upload("/b", "1")]);
+        for (action, from, changes, expected) in [
+            (PlanAction::Create, running.clone(), &[][..], "/a /b"),
+            (PlanAction::Update, running, &[], ""),
+            (PlanAction::Update, json!([upload("/a", "2"), upload("/b", "2")]), &["changed ./a"], "/a"),
+            (PlanAction::Update, json!([upload("/a", "1")]), &[], "/b"),
+            (PlanAction::Update, json!([volume, upload("/b", "1")]), &[], "/a"),
+        ] {
+            let to = json!([upload("/a", "1"), upload("/b", "1")]);
+            let mut step = PlanStep::new(action, ObjectKind::Service, "shop_web");
+            step.fields.push(engine_json::Difference { field: "ContainerSpec.Mounts".into(), from, to });
+            step.project_mounts =
+                from_value(json!([{"Target": "/a", "Changes": changes}, {"Target": "/b"}])).unwrap();
+
+            let printed = Vec::from_iter(changed_mounts(&step).map(|mount| mount.target.as_str()));
+
+            assert_eq!(printed.join(" "), expected, "{step:?}");
+        }
     }
 }

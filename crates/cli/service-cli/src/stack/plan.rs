@@ -6,15 +6,13 @@ use anyhow::Result;
 use build_cli::TagMode;
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{Difference, Mount, ObjectKind, PlanStep, PlannedMount};
+use engine_json::{ObjectKind, PlanStep, PlannedMount};
 use format::json;
-use image_reference::ProjectArchive;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::options::DeployOptions;
 use super::planning::{Planning, print_changes};
-use crate::difference::diff_lines;
+use crate::difference::field_lines;
 
 /// Arguments of `stack plan`.
 #[derive(Debug, Args)]
@@ -86,27 +84,6 @@ fn step_lines(step: &PlanStep) -> Vec<String> {
         details.push(format!("{source}: {description}"));
         details.extend(format::abridged(changes.clone()).iter().map(|change| format!("  {change}")));
     }
-    for Difference { field, from, to } in &step.fields {
-        // The lines above name the files of a new archive, whose name says nothing.
-        if field.ends_with(".Mounts") && without_archives(from) == without_archives(to) {
-            continue;
-        }
-        details.extend(diff_lines(from, to).iter().map(|line| format!("{field}: {line}")));
-    }
+    details.extend(step.fields.iter().flat_map(field_lines));
     std::iter::once(heading).chain(details.iter().map(|line| format!("         {line}"))).collect()
-}
-
-/// Returns the mounts in a JSON array, without the names of their project archives.
-fn without_archives(mounts: &Value) -> Vec<Mount> {
-    let mut mounts = Vec::<Mount>::deserialize(mounts).unwrap_or_default();
-    for mount in &mut mounts {
-        if ProjectArchive::parse(&mount.source).is_some() {
-            mount.source.clear();
-        }
-        if let Some(options) = &mut mount.volume_options {
-            options.labels.remove(label::PROJECT_SOURCE.name);
-            options.labels.remove(label::IMAGE_SOURCE.name);
-        }
-    }
-    mounts
 }

@@ -168,10 +168,12 @@ impl<'p, 'a> Converter<'p, 'a> {
                     format!("volume {volume}, with a copy of {origin}")
                 } else if *decision == Decision::FileVolume {
                     format!("volume {volume}, with the file {name}")
-                } else if self.volume_sources[&volume].is_missing {
-                    format!("volume {volume}, a directory that is not on this computer")
                 } else if facts.volumes.contains(&volume) && self.is_database(path) {
                     format!("volume {volume}, a database, which gets no later files")
+                } else if self.volume_sources[&volume].is_missing {
+                    let content =
+                        if facts.volumes.contains(&volume) { "keeps its files" } else { "starts empty" };
+                    format!("volume {volume}, which {content}")
                 } else {
                     format!("volume {volume}, with the files of {name}")
                 }
