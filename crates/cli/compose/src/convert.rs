@@ -8,6 +8,7 @@ mod deploy;
 mod device;
 mod endpoint;
 mod ineffective;
+mod input_files;
 mod labels;
 mod link;
 mod literal;
@@ -22,7 +23,6 @@ mod unset_variables;
 mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
 use engine_json::{Labels, SecretKind, ServiceSpec, TaskSpec};
 use image_reference::Reference;
@@ -32,9 +32,7 @@ use crate::build::BuildMode;
 use crate::host::HostEnvironment;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::project::Project;
-use crate::stack::{
-    FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, Service, Stack,
-};
+use crate::stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Service, Stack};
 use crate::yaml::{Map, Node};
 
 pub(crate) use container::limits_of;
@@ -97,7 +95,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     }
     let definitions = definitions(&namespace, &networks);
     let with_build = service_nodes.values().map(|it| &it.node).filter(|node| node.get("build").is_some());
-    let secret_files = secret_files(project, &namespace, &secrets);
+    let input_files = input_files::all(project, service_nodes, &services, &namespace, host);
     Ok(Stack {
         name: name.to_owned(),
         networks,
@@ -117,23 +115,9 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),
         variables: unset_variables::facts(project, service_nodes, &namespace),
-        secret_files,
+        input_files,
         missing_secrets,
     })
-}
-
-/// See [`Stack::secret_files`].
-fn secret_files(project: &Project, namespace: &Namespace<'_>, used: &[Secret]) -> BTreeMap<String, PathBuf> {
-    let mut files = BTreeMap::new();
-    for (key, entry) in project.node.get("secrets").and_then(Node::fields).into_iter().flatten() {
-        let name = namespace.name_of("secrets", key);
-        if let Some(path) = entry.node.get("file").and_then(Node::as_text)
-            && used.iter().any(|secret| secret.name == name && secret.content.is_some())
-        {
-            files.insert(name, path.into());
-        }
-    }
-    files
 }
 
 /// Converts and validates all services.

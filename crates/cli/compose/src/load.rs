@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use engine_json::UnsetEffect;
 use flags::PortBudget;
 use model::StackInput;
 
@@ -314,6 +315,7 @@ impl<'a> Loader<'a> {
         for file in files {
             let path = normalize_path(&request.dir.join(file));
             self.add_env_file(&mut env, &path, Format::Compose, is_required, &lookup, referenced_at)?;
+            self.env_files.variables.insert(path, env.keys().cloned().collect());
         }
         env.extend(scope.env);
         Ok(env)
@@ -390,6 +392,7 @@ impl<'a> Loader<'a> {
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
+                self.env_files.of_services.insert((name.to_owned(), key.clone()));
                 if name == self.project_env_file
                     && !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE)
                 {
@@ -415,11 +418,12 @@ impl<'a> Loader<'a> {
     }
 
     /// Gives variables without a value that of the environment.
-    fn complete_variables(&self, variables: Option<&mut Node>, scope: &Scope) {
+    fn complete_variables(&mut self, variables: Option<&mut Node>, scope: &Scope) {
         let Some(Value::Map(variables)) = variables.map(|node| &mut node.value) else { return };
         for (name, entry) in variables.iter_mut().filter(|(_, entry)| entry.node.value == Value::Null) {
             if let Some(value) = scope.variable(name, self.request, self.host) {
                 entry.node = Node::text(value, &entry.at);
+                self.diagnostics.uses.record_use(&entry.at, name, None, UnsetEffect::Blank);
             }
         }
     }

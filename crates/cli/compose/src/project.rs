@@ -1,6 +1,7 @@
 //! A project: all its files, merged into one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use flags::syntax::unset::UnsetReferences;
 
@@ -47,6 +48,7 @@ pub struct Project {
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
     pub(crate) prefixed_keys: BTreeMap<Location, String>,
     pub(crate) unset: UnsetReferences,
+    pub(crate) uses: UnsetReferences,
     pub(crate) env_files: EnvFiles,
 }
 
@@ -57,6 +59,10 @@ pub(crate) struct EnvFiles {
     pub names: BTreeSet<String>,
     /// The keys of the services whose `env_file` names the project's `.env`, if that is missing or empty.
     pub services_without_project_file: BTreeSet<String>,
+    /// The names of the variables that each file provides for interpolation. This and `of_services` include missing files.
+    pub variables: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The files of `env_file`, each with the key of its service.
+    pub of_services: BTreeSet<(PathBuf, String)>,
 }
 
 impl Project {
@@ -101,6 +107,7 @@ impl Project {
             interpreted_variables: diagnostics.interpreted_variables,
             prefixed_keys: diagnostics.prefixed_keys,
             unset: diagnostics.unset,
+            uses: diagnostics.uses,
             env_files: EnvFiles::default(),
         })
     }

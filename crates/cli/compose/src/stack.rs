@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 pub use engine_json::ObjectKind;
 pub use engine_json::equivalence::IMAGE_LABEL;
-use engine_json::{ConfigReference, FileTarget, NetworkCreate, SecretReference, ServiceSpec, VariableFacts};
+use engine_json::{
+    ConfigReference, FileTarget, InputFile, NetworkCreate, SecretReference, ServiceSpec, VariableFacts,
+};
 
 use crate::build::Build;
 use crate::location::{Location, Problem};
@@ -51,8 +53,8 @@ pub struct Stack {
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: BTreeSet<(String, String)>,
     pub variables: VariableFacts,
-    /// The files of the secrets that are in use, by the names of these.
-    pub secret_files: BTreeMap<String, PathBuf>,
+    /// The env files, and the files of the secrets and configs that are in use, without their digests. They may be missing.
+    pub input_files: BTreeMap<PathBuf, InputFile>,
     /// The secrets whose files are missing, and whose data is therefore empty, each with the error of reading it.
     pub missing_secrets: BTreeMap<String, String>,
 }

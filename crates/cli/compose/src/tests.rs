@@ -561,8 +561,8 @@ fn written_project_round_trips() {
     assert_eq!(reparsed.to_yaml(), first.to_yaml());
     let objects = |text: &str| Stack {
         definitions: Default::default(),
+        input_files: Default::default(),
         project_mounts: Default::default(),
-        secret_files: Default::default(),
         variables: Default::default(),
         ..stack(&[("compose.yaml", text), ("key.txt", "k")]).unwrap()
     };

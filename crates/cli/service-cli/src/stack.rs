@@ -26,6 +26,7 @@ mod rollback;
 mod services;
 mod sources;
 mod state;
+mod untracked_files;
 mod upload;
 mod volume_source;
 mod wait;

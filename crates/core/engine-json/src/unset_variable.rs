@@ -1,10 +1,8 @@
-//! The variables that the files of a stack have lacked; an extension to Docker's API.
+//! Where the files of a stack had their values from, and the variables that they lacked; an extension to Docker's API.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-
-use crate::Time;
 
 /// Where the files of a [`crate::StackRequest`] had their variables from, and which had no value.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -15,8 +13,36 @@ pub struct VariableFacts {
     /// The files of `--env-file` in their order, by their paths in the project.
     pub named_env_files: Vec<String>,
     pub unset: Vec<UnsetVariable>,
-    /// The modification times of the secret files that Git does not track, by the names of the secrets.
-    pub untracked_secrets: BTreeMap<String, Time>,
+    /// The absolute directory of the Git work tree.
+    pub checkout: String,
+    /// Those that Git does not track, by their paths in the work tree.
+    pub untracked_files: BTreeMap<String, InputFile>,
+}
+
+/// A file whose content becomes a value of services.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct InputFile {
+    pub kind: InputKind,
+    /// The digest of its content. That of an env file covers only its variables, and a missing one has none of these.
+    pub digest: String,
+    /// The services that depend on it, each with a field as in [`UnsetVariable::field`], or with the target of a mount.
+    pub settings: BTreeSet<(String, String)>,
+}
+
+/// How an [`InputFile`] is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum InputKind {
+    /// The `.env` that stored variables would replace.
+    ProjectEnvFile,
+    /// An `--env-file` of this command line.
+    NamedEnvFile,
+    EnvFile,
+    Secret,
+    /// The file of a config or a mount.
+    #[default]
+    Other,
 }
 
 /// A setting of a service that depends on a variable without a value.

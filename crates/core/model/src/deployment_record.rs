@@ -9,6 +9,21 @@ pub struct DeploymentRecord {
     /// One for each name.
     pub builds: Vec<StackBuild>,
     pub inputs: Vec<StackInput>,
+    /// Earlier contents of a path stay, since a rollback may restore them.
+    pub untracked_files: Vec<DeployedFile>,
+}
+
+/// A content that was deployed for a file that Git does not track.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeployedFile {
+    /// Its path in the work tree.
+    pub path: String,
+    /// A salted digest.
+    pub content: u64,
+    /// Digests of the directories of the checkouts that have deployed this content.
+    pub checkouts: Vec<u64>,
+    /// The sequence of the release that has introduced it; 0 if no service has changed.
+    pub release: u64,
 }
 
 /// Compose files that were deployed together.
@@ -82,11 +97,26 @@ impl StackBuild {
     }
 }
 
+impl DeployedFile {
+    pub const CHECKOUTS_MAX: usize = 16;
+
+    /// The first checkout always stays, since it is the likely place of the next edit.
+    pub fn add_checkout(&mut self, checkout: u64) {
+        if !self.checkouts.contains(&checkout) {
+            self.checkouts.push(checkout);
+        }
+        if self.checkouts.len() > Self::CHECKOUTS_MAX {
+            self.checkouts.remove(1);
+        }
+    }
+}
+
 impl DeploymentRecord {
     /// The maximum size of each list.
     const BYTES_MAX: usize = 64 << 10;
 
-    /// Adds a later deployment. Of the services that it does not define, only those in `known` stay recorded.
+    /// Adds a later deployment. Of the services that it does not define, only those in `known` stay recorded. Its
+    /// untracked files include the earlier ones.
     pub fn add(&mut self, later: &Self, known: &[&String]) {
         for mut new in later.origins.iter().cloned() {
             for origin in &mut self.origins {
@@ -118,6 +148,10 @@ impl DeploymentRecord {
         }
         keep_newest(&mut self.origins, StackOrigin::bytes);
         keep_newest(&mut self.inputs, StackInput::bytes);
+        self.untracked_files.clone_from(&later.untracked_files);
+        keep_newest(&mut self.untracked_files, |it| {
+            it.path.len() + size_of::<u64>() * (it.checkouts.len() + 2)
+        });
     }
 
     /// Returns the input of the last deployment that has defined a service.
@@ -157,5 +191,21 @@ mod tests {
         record.add(&later, &[]);
 
         assert_eq!(record.builds, ["b", "c"].map(build));
+    }
+
+    #[test]
+    fn untracked_files_and_their_checkouts_are_limited() {
+        let path = "a".repeat(DeploymentRecord::BYTES_MAX / 3);
+        let file = |content| DeployedFile { path: path.clone(), content, checkouts: vec![0], release: 1 };
+        let (mut later, mut record) = (DeploymentRecord::default(), DeploymentRecord::default());
+        later.untracked_files = [1, 2, 3].map(file).into();
+
+        for checkout in 0..100 {
+            later.untracked_files[2].add_checkout(checkout);
+        }
+        record.add(&later, &[]);
+
+        assert_eq!(Vec::from_iter(record.untracked_files.iter().map(|it| it.content)), [2, 3]);
+        assert_eq!(record.untracked_files[1].checkouts, Vec::from_iter([0].into_iter().chain(85..100)));
     }
 }

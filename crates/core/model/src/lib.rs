@@ -111,7 +111,7 @@ pub use cutover::{
     standby_name,
 };
 pub use daemon_ports::DaemonPorts;
-pub use deployment_record::{DeploymentRecord, StackBuild, StackInput, StackOrigin};
+pub use deployment_record::{DeployedFile, DeploymentRecord, StackBuild, StackInput, StackOrigin};
 pub use dns_name::{AddressRecord, DnsName, DnsStatus};
 pub use docker_path::DockerPath;
 pub use encryption::{

@@ -91,7 +91,8 @@ risks! {
     UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
     TraefikSettings = "traefik-settings",
-    /// The edit of a project file does not arrive, since the application has changed that file too.
+    /// The edit of a project file does not arrive, since the application has changed that file too. Or an untracked file
+    /// replaces that of another checkout.
     FileConflict = "file-conflict",
     /// A new project volume gets a database from the computer of the user.
     LocalDatabase = "local-database",

@@ -86,7 +86,7 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
-        Variables: {type: object, description: 'The `EnvFiles` that had variables, and the `Unset` ones, each with its `Service`, `Field`, `Name`, `Effect` and `Location`. `NamedEnvFiles` are those of `--env-file`. `UntrackedSecrets` has the modification time of each secret file that Git does not track, by the name of the secret.'}
+        Variables: {type: object, description: 'The `EnvFiles` that had variables, and the `Unset` ones, each with its `Service`, `Field`, `Name`, `Effect` and `Location`. `NamedEnvFiles` are those of `--env-file`. `UntrackedFiles` has the `Kind`, the `Digest` and the dependent `Settings` of each file that gives services values and that Git does not track, by its path in the directory `Checkout`.'}
         MissingSecrets: {type: object, additionalProperties: {type: string}, description: 'The secrets that keep their stored value, each with the error to report if there is none.'}
         Warnings: {type: array, items: {type: string}, description: The lines that the client prints about the files.}
         OmittedFiles: {type: object, description: 'The services of each compose file that the plan asks for; null if the checkout lacks the file.'}

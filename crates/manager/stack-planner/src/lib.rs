@@ -31,6 +31,7 @@ mod summary;
 mod tests;
 mod trial;
 mod unset_variables;
+mod untracked_files;
 mod unused_objects;
 mod unwritten_volumes;
 

@@ -6,6 +6,7 @@ use image_reference::Digest;
 use model::{DeploymentRecord, Risk, RiskFinding, StackBuild, StackInput, StackOrigin};
 
 use crate::planner::Planner;
+use crate::services::ServiceChange;
 
 impl Planner<'_> {
     /// Returns the names of the services to remove, and warns of the others that the files do not have.
@@ -89,7 +90,12 @@ impl Planner<'_> {
     }
 
     /// Returns what the release adds to the record of the stack.
-    pub(crate) fn deployment_record(&self, notes: Vec<u64>, host_files: &BTreeSet<u64>) -> DeploymentRecord {
+    pub(crate) fn deployment_record(
+        &self,
+        changes: &[ServiceChange<'_>],
+        notes: Vec<u64>,
+        host_files: &BTreeSet<u64>,
+    ) -> DeploymentRecord {
         let images = &self.request.images;
         let builds = images.built.iter().filter_map(|(name, built)| {
             Some(StackBuild {
@@ -111,11 +117,12 @@ impl Planner<'_> {
             origins: Vec::from_iter(self.origin()),
             builds: builds.collect(),
             inputs: vec![input],
+            untracked_files: self.compare_untracked_files(changes).record,
         }
     }
 }
 
-/// Returns the digest of a text for a [`StackInput`].
+/// Returns the digest of a text for a [`DeploymentRecord`].
 pub(crate) fn digest(text: &str) -> u64 {
     let digest = Digest::of(text.as_bytes());
     digest.as_bytes().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))

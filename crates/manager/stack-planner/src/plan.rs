@@ -148,7 +148,7 @@ impl Planner<'_> {
             abandoned_paths: records.reports.into_values().flat_map(|report| report.abandoned).collect(),
             orphans,
             versioned_secrets: self.versioned_secrets(),
-            record: self.deployment_record(notes, &files.host_files),
+            record: self.deployment_record(&changes, notes, &files.host_files),
         })
     }
 

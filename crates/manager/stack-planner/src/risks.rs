@@ -29,15 +29,15 @@ impl Planner<'_> {
         changes: &[ServiceChange<'_>],
         removed: &[String],
     ) -> Vec<ServiceRisk> {
-        let mut found = Vec::new();
+        let (mut found, mut conflicts) = (Vec::new(), self.compare_untracked_files(changes).conflicts);
         for name in removed {
             found.extend(self.omitted_file_risk(name).map(|finding| (name, finding)));
         }
         for change in changes {
             let mut findings = self.unset_variable_risks(change);
+            findings.extend(conflicts.remove(&change.spec.name).unwrap_or_default());
             if !change.differences.is_empty() {
                 findings.extend(self.omitted_file_risk(&change.spec.name));
-                findings.extend(self.outdated_secret_risks(change));
             }
             findings.retain(|finding| !Risk::accepted_in(&change.spec.labels).contains(&finding.risk));
             found.extend(findings.into_iter().map(|finding| (&change.spec.name, finding)));

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::equivalence::keep_import_labels;
-use engine_json::{ObjectKind, ServiceSpec, StackObject, Time};
+use engine_json::{ObjectKind, ServiceSpec, StackObject};
 use image_reference::Digest;
-use model::{Meta, Risk, RiskFinding, Secret, SecretId, SecretKind, SecretSpec};
+use model::{Meta, Secret, SecretId, SecretKind, SecretSpec};
 
 use crate::planner::{Planner, belongs_to};
-use crate::services::ServiceChange;
 
 /// The versions of secrets and configs that services refer to.
 #[derive(Default)]
@@ -90,31 +89,6 @@ impl<'a> Planner<'a> {
         let text = format!("secret {name} keeps its stored value, since its file is missing");
         self.warn(ObjectKind::Secret, name, &text);
         self.choose_version(SecretKind::Secret, SecretSpec { data: stored.spec.data.clone(), ..spec })
-    }
-
-    /// Finds the untracked secret files that would replace a newer value. A stack with stored variables is deployed from
-    /// several checkouts, and such a file is a value for development, or a copy from before a rotation.
-    pub(crate) fn outdated_secret_risks(&self, change: &ServiceChange<'_>) -> Vec<RiskFinding> {
-        let Some(current) = change.current_spec().filter(|_| self.has_stored_variables()) else {
-            return Vec::new();
-        };
-        let (used, mut findings) = (secret_names(current), Vec::new());
-        for StackObject { name, spec } in &self.request.secrets {
-            let mut versions = self.versions(SecretKind::Secret, name).into_iter();
-            if let Some(wanted) = spec
-                && let Some(modified) = self.request.variables.untracked_secrets.get(name)
-                && let Some(running) = versions.find(|it| used.contains(it.spec.name.as_str()))
-                && wanted.data != running.spec.data
-                && *modified < Time::from(running.meta.created_at)
-            {
-                let text = format!(
-                    "the untracked file of secret {name} is older than the running value, and differs"
-                );
-                let remedy = "move that file away to keep the running value, or write the new value to it";
-                findings.push(RiskFinding::new(Risk::FileConflict, text, remedy));
-            }
-        }
-        findings
     }
 
     fn versions(&self, kind: SecretKind, name: &str) -> Vec<&'a Secret> {

@@ -6,6 +6,7 @@ mod mounts;
 mod objects;
 mod properties;
 mod services;
+mod untracked_files;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

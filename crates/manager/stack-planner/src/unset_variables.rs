@@ -96,6 +96,19 @@ fn is_cause(unset: &UnsetVariable, change: ValueChange, earlier: Option<&StackIn
     }
 }
 
+/// Returns `true` if a deployment changes a field of a service, or its mount at a target.
+pub(crate) fn changes_setting(change: &ServiceChange<'_>, setting: &str) -> bool {
+    let Some(current) = change.current_spec() else { return true };
+    let mount = |spec: &ServiceSpec| {
+        let mut mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
+        mounts.find(|it| it.target == setting).map(|it| (it.source.clone(), it.volume_options.clone()))
+    };
+    if setting == UnsetVariable::ENVIRONMENT {
+        return environment(current) != environment(&change.spec);
+    }
+    mount(current) != mount(&change.spec) || value_change(change, setting) != ValueChange::None
+}
+
 fn value_change(change: &ServiceChange<'_>, field: &str) -> ValueChange {
     let Some(current) = change.current_spec() else { return ValueChange::Added };
     if let Some(name) = field.strip_prefix(UnsetVariable::ENVIRONMENT).and_then(|it| it.strip_prefix('.')) {

@@ -69,7 +69,7 @@ pub(super) fn facts(project: &Project, services: &Map, namespace: &Namespace<'_>
 }
 
 /// Returns the references on which each field of a service depends.
-fn of_service(
+pub(super) fn of_service(
     service: &Node,
     namespace: &Namespace<'_>,
     unset: &UnsetReferences,

@@ -109,6 +109,7 @@ fn read(fragment: &str) -> (Option<String>, Result<Stack, String>, Vec<String>) 
     if let Ok(stack) = &mut stack {
         // Locations are no effect of a key.
         stack.definitions.clear();
+        stack.input_files.clear();
         warnings.extend(stack.warnings.iter().map(ToString::to_string));
     }
     (project.name().map(str::to_owned), stack, warnings)

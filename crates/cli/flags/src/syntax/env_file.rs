@@ -86,6 +86,7 @@ pub fn extend(
             let value = value.map(|value| evaluate(value, &variables, &at, diagnostics)).transpose()?;
             if let Some((literal, value)) = literal.zip(value.as_deref()).filter(|(a, b)| a != b) {
                 diagnostics.unset.record_assignment(&at, &name, value);
+                diagnostics.uses.record_assignment(&at, &name, value);
                 diagnostics
                     .interpreted_variables
                     .insert((format!("{name}={literal}"), format!("{name}={value}")));

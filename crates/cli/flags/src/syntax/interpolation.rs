@@ -116,6 +116,9 @@ impl Reader<'_> {
             return self.push(out, "$", depth);
         }
         self.rest = rest;
+        if depth.is_used {
+            self.diagnostics.uses.record_use(self.at, name, None, UnsetEffect::Blank);
+        }
         if is_braced {
             return self.parse_braced(out, name, depth);
         }

@@ -71,6 +71,8 @@ pub struct Diagnostics {
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
     pub unset: UnsetReferences,
+    /// All references to variables, traced as if none had a value.
+    pub uses: UnsetReferences,
     /// The keys that are written with the prefix of extensions, which is removed for merging.
     pub prefixed_keys: std::collections::BTreeMap<Location, String>,
 }

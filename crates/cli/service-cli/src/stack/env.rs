@@ -140,18 +140,6 @@ pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
     Ok(())
 }
 
-/// Adds the modification times of the secret files that other checkouts may have with another content.
-pub(super) async fn describe_untracked_secrets(stack: &mut Stack) -> Result<()> {
-    for (name, path) in stack.secret_files.iter().filter(|(_, path)| path.is_file()) {
-        if FileStatuses::read(path).await?.of("") != GitStatus::Tracked {
-            let modified = path.metadata().and_then(|metadata| metadata.modified());
-            let modified = modified.with_context(|| format!("read {}", path.display()))?;
-            stack.variables.untracked_secrets.insert(name.clone(), modified.into());
-        }
-    }
-    Ok(())
-}
-
 /// Returns the readers of an imported file. Only a `.env` gives the variables any, and later imports never widen them.
 fn group_to_store(file: &Path, stored: Option<u32>) -> Option<u32> {
     const READABLE_BY_OTHERS: u32 = 0o004;

@@ -15,7 +15,7 @@ use compose::{BuildMode, HostEnvironment, LoadRequest, Problem, Project, Stack, 
 use engine_json::ProjectOrigin;
 use tokio::io::AsyncReadExt as _;
 
-use super::{env, origin};
+use super::{env, origin, untracked_files};
 
 /// The file name that stands for standard input.
 pub(super) const STDIN: &str = "-";
@@ -140,8 +140,10 @@ impl ComposeFileOptions {
         let project = self.project(context, &request, &host)?;
         let mut stack = convert(context, &project, &name, &host)?;
         env::omit_local_file(&mut stack).await?;
-        env::describe_untracked_secrets(&mut stack).await?;
         stack.variables.named_env_files = origin::named_env_files(&request).await?;
+        let explicit =
+            if self.env_file.is_empty() { Vec::new() } else { stack.variables.named_env_files.clone() };
+        untracked_files::describe(&mut stack, &explicit).await?;
         let origin = origin::describe(&request, &stack).await?;
         Ok((stack, origin))
     }

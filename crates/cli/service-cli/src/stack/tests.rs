@@ -90,7 +90,6 @@ async fn deployment_sends_the_files_and_prints_what_the_manager_has_done() {
     assert_eq!(outcome.err, "a warning\na change\na note\n");
     let [(CREATE, body)] = write_requests(&outcome)[..] else { panic!("{:?}", outcome.requests) };
     assert_eq!(body["Secrets"][0]["Spec"]["Data"], "bmV3");
-    assert!(body["Variables"]["UntrackedSecrets"]["shop_key"].is_string());
     assert!(body["Definitions"]["secret shop_key"].as_str().unwrap().ends_with("compose.yaml:2:11"));
 }
 

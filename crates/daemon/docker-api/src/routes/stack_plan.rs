@@ -163,7 +163,7 @@ async fn observe_and_plan(app: &App, stack: &str, request: &Arc<StackRequest>) -
     control.authorize_release(dry_run.view(), stack)?;
     let mut observed =
         Observations { now: control.proposer().now(), seed: rand::random(), ..Observations::default() };
-    if !request.project.mounts.is_empty() {
+    if !request.project.mounts.is_empty() || !request.variables.untracked_files.is_empty() {
         // Users cannot write the key of the cluster.
         observed.salt = control.with_principal(None).archive_salt(stack).await?;
     }

@@ -1,7 +1,7 @@
 //! Deployments from checkouts that lack a file or a variable, and the notes that deployments repeat.
 
-use engine_json::{ProjectOrigin, StackEnvUpdate, StackRequest, Time, UnsetEffect, UnsetVariable};
-use model::{StackInput, Timestamp};
+use engine_json::{ProjectOrigin, StackRequest, UnsetEffect, UnsetVariable};
+use model::StackInput;
 use serde_json::json;
 use test_manager::TestManager;
 
@@ -127,39 +127,6 @@ async fn secret_without_its_file_keeps_the_value_that_runs() {
 
     assert_eq!(steps(&kept), ["keep service shop_web"]);
     assert!(kept.warnings[0].contains("secret shop_key keeps its stored value"), "{kept:?}");
-}
-
-#[tokio::test]
-async fn untracked_secret_file_does_not_replace_a_newer_value_if_variables_are_stored() {
-    const SECOND: i64 = 1_000_000_000;
-    const CREATED: i64 = 10 * SECOND;
-    // A file that Git tracks has no time.
-    for (content, modified, has_variables, is_accepted, is_refused) in [
-        ("other", Some(CREATED - SECOND), true, false, true),
-        ("other", Some(CREATED - SECOND), true, true, false),
-        ("other", Some(CREATED - SECOND), false, false, false),
-        ("other", Some(CREATED + SECOND), true, false, false),
-        ("other", None, true, false, false),
-        ("running", Some(CREATED - SECOND), true, false, false),
-    ] {
-        let manager = TestManager::with_clock(|| Timestamp(CREATED)).await;
-        if has_variables {
-            let update =
-                StackEnvUpdate { set: [("B".into(), "1".into())].into(), ..StackEnvUpdate::default() };
-            manager.control.update_stack_variables("shop", &update).await.unwrap();
-        }
-        deploy(&manager, &with_secret(with_variables("A=1"), "running")).await;
-        let mut request = with_secret(with_variables("A=2"), content);
-        let file = modified.map(|time| ("shop_key".to_owned(), Time::from_nanoseconds(time)));
-        request.variables.untracked_secrets.extend(file);
-        request.accept_risks.extend(is_accepted.then(|| "file-conflict".to_owned()));
-
-        let text = refusal(&manager, &request).await;
-
-        let expected = "risk file-conflict: the untracked file of secret shop_key is older";
-        assert_eq!(text.contains(expected), is_refused, "{content} {modified:?}: {text}");
-        assert_eq!(text.is_empty(), !is_refused, "{text}");
-    }
 }
 
 #[tokio::test]
