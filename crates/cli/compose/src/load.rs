@@ -391,6 +391,14 @@ impl<'a> Loader<'a> {
                     }
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
+                if is_required && name != self.project_env_file && is_missing(host, name) {
+                    self.boundary.check(name, &path.at)?;
+                    return Err(path.at.problem(format!(
+                        "{} is missing: provide it, or keep its variables with `drover stack env`, and refer to them \
+                         under `environment` instead",
+                        name.display()
+                    )));
+                }
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
                 self.env_files.of_services.insert((name.to_owned(), key.clone()));
                 if name == self.project_env_file

@@ -189,7 +189,10 @@ fn errors_include_position_and_hint() {
             "services: {a: {image: x, env_file: /etc/shadow}}",
             "compose.yaml:1:36: /etc/shadow is outside of the project directory /p: to allow it, use --allow-path /etc/shadow",
         ),
-        ("services: {a: {image: x, env_file: b}}", "compose.yaml:1:36: cannot read /p/b: entity not found"),
+        (
+            "services: {a: {image: x, env_file: b}}",
+            "compose.yaml:1:36: /p/b is missing: provide it, or keep its variables with `drover stack env`, and refer to them under `environment` instead",
+        ),
         (
             "services: {a: {image: x, pre_start: []}}",
             "compose.yaml:1:26: `pre_start` is not supported: there are no init containers: make it a service, and wait for `service_completed_successfully` with `depends_on`",
