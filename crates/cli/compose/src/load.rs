@@ -402,6 +402,7 @@ impl<'a> Loader<'a> {
                 self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
                 self.env_files.of_services.insert((name.to_owned(), key.clone()));
                 if name == self.project_env_file
+                    && self.stored_env_file.is_none()
                     && !self.env_files.names.contains(StackInput::PROJECT_ENV_FILE)
                 {
                     self.env_files.services_without_project_file.insert(key.clone());

@@ -195,6 +195,7 @@ mod tests {
 
             for stack in [stack(&file, &[LOCAL], &[]), stack(&file, &[], &[])] {
                 assert_eq!((environment(&stack).as_str(), stack.services.len()), (expected, 1), "{keys}");
+                assert!(stack.variables.unset.iter().all(|it| it.name != ".env"), "{keys}");
             }
         }
     }

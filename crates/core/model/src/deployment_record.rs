@@ -11,6 +11,8 @@ pub struct DeploymentRecord {
     pub inputs: Vec<StackInput>,
     /// Earlier contents of a path stay, since a rollback may restore them.
     pub untracked_files: Vec<DeployedFile>,
+    /// The names that `stack env unset` has removed, until a deployment has a value for them, or no use.
+    pub removed_variables: Vec<String>,
 }
 
 /// A content that was deployed for a file that Git does not track.
@@ -116,7 +118,7 @@ impl DeploymentRecord {
     const BYTES_MAX: usize = 64 << 10;
 
     /// Adds a later deployment. Of the services that it does not define, only those in `known` stay recorded. Its
-    /// untracked files include the earlier ones.
+    /// untracked files and removed variables include the earlier ones.
     pub fn add(&mut self, later: &Self, known: &[&String]) {
         for mut new in later.origins.iter().cloned() {
             for origin in &mut self.origins {
@@ -148,10 +150,16 @@ impl DeploymentRecord {
         }
         keep_newest(&mut self.origins, StackOrigin::bytes);
         keep_newest(&mut self.inputs, StackInput::bytes);
+        self.removed_variables.clone_from(&later.removed_variables);
         self.untracked_files.clone_from(&later.untracked_files);
         keep_newest(&mut self.untracked_files, |it| {
             it.path.len() + size_of::<u64>() * (it.checkouts.len() + 2)
         });
+    }
+
+    pub fn add_removed_variables(&mut self, names: impl IntoIterator<Item = String>) {
+        self.removed_variables.extend(names);
+        keep_newest(&mut self.removed_variables, String::len);
     }
 
     /// Returns the input of the last deployment that has defined a service.

@@ -46,6 +46,8 @@ fn stored<'v>(view: &'v View, stack: &str) -> Option<&'v StackVariables> {
 fn put(view: &View, stack: &str, variables: StackVariables) -> Change {
     let mut record =
         view.stack_record(stack).map_or_else(|| StackRecord::new(stack), |it| StackRecord::clone(it));
+    let former = record.variables.take().unwrap_or_default().values.into_keys();
+    record.deployments.add_removed_variables(former.filter(|name| !variables.values.contains_key(name)));
     record.variables = (!variables.values.is_empty()).then_some(variables);
     Change::Put(record.into())
 }

@@ -118,6 +118,7 @@ impl Planner<'_> {
             builds: builds.collect(),
             inputs: vec![input],
             untracked_files: self.compare_untracked_files(changes).record,
+            removed_variables: self.removed_variables(),
         }
     }
 }

@@ -30,10 +30,11 @@ impl Planner<'_> {
         let can_set = self.has_stored_variables()
             || record.and_then(|it| it.deployments.has_read_env_file()) == Some(false);
 
+        let removed = self.removed_variables();
         let (mut names, mut truncated) = (BTreeSet::new(), BTreeSet::new());
         for unset in self.request.variables.unset.iter().filter(|it| it.service == change.spec.name) {
             let value_change = value_change(change, &unset.field);
-            if !is_cause(unset, value_change, earlier) {
+            if removed.contains(&unset.name) || !is_cause(unset, value_change, earlier) {
                 continue;
             }
             let is_running = value_change != ValueChange::Added;
@@ -71,6 +72,14 @@ impl Planner<'_> {
 
     pub(crate) fn has_stored_variables(&self) -> bool {
         self.view.stack_record(self.stack).is_some_and(|record| record.variables.is_some())
+    }
+
+    /// Returns the unset variables that an administrator has removed from the stored ones, which is no mistake.
+    pub(crate) fn removed_variables(&self) -> Vec<String> {
+        let record = self.view.stack_record(self.stack);
+        let mut names = record.map(|it| it.deployments.removed_variables.clone()).unwrap_or_default();
+        names.retain(|name| self.request.variables.unset.iter().any(|it| it.name == *name));
+        names
     }
 
     pub(crate) fn unset_variable_digests(&self) -> Vec<u64> {

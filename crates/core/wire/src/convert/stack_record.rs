@@ -5,7 +5,7 @@ use model::{DeploymentRecord, StackRecord, StackVariables};
 messages! {
     StackRecord {
         id, meta, paths, removed_services, variables;
-        deployments: DeploymentRecord { origins, builds, inputs, untracked_files }
+        deployments: DeploymentRecord { origins, builds, inputs, untracked_files, removed_variables }
     }
     StackVariables { values, env_file_group }
 }

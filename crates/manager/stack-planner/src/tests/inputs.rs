@@ -1,6 +1,6 @@
 //! Deployments from checkouts that lack a file or a variable, and the notes that deployments repeat.
 
-use engine_json::{ProjectOrigin, StackRequest, UnsetEffect, UnsetVariable};
+use engine_json::{ProjectOrigin, StackEnvUpdate, StackRequest, UnsetEffect, UnsetVariable};
 use model::StackInput;
 use serde_json::json;
 use test_manager::TestManager;
@@ -82,6 +82,33 @@ async fn unset_variable_is_accepted_for_one_change() {
     assert_eq!(steps(&deploy(&manager, &blank).await), ["keep service shop_web"]);
     deploy(&manager, &with_variables("A=secret")).await;
     assert!(refusal(&manager, &blank).await.contains("--accept-risk unset-variable"));
+}
+
+#[tokio::test]
+async fn variable_that_was_removed_from_the_stored_ones_is_not_missed() {
+    for (removed, later, is_refused) in [
+        ("X", &["A=info A:default"][..], false),
+        ("X", &["A= A:blank"], false),
+        ("Y", &["A= A:blank"], true),
+        // It has had a value from the environment since.
+        ("X", &["A=other", "A= A:blank"], true),
+    ] {
+        let manager = TestManager::new().await;
+        let set = ["X", "Y"].map(|name| (name.to_owned(), "debug".to_owned())).into();
+        let set = StackEnvUpdate { set, ..StackEnvUpdate::default() };
+        let unset = StackEnvUpdate { unset: [removed.to_owned()].into(), ..StackEnvUpdate::default() };
+        manager.control.update_stack_variables("shop", &set).await.unwrap();
+        deploy(&manager, &with_variables("A=debug")).await;
+        manager.control.update_stack_variables("shop", &unset).await.unwrap();
+        let (last, earlier) = later.split_last().unwrap();
+        for notation in earlier {
+            deploy(&manager, &with_variables(notation)).await;
+        }
+
+        let text = refusal(&manager, &with_variables(last)).await;
+
+        assert_eq!(!text.is_empty(), is_refused, "{removed} {later:?}: {text}");
+    }
 }
 
 fn from_files(files: &[&str], variable: &str) -> StackRequest {
