@@ -14,6 +14,8 @@ const IGNORED: &str = "data\nkey.txt\n.env\n";
 pub const LOCAL_FILE: &str = "conf/local.conf";
 /// What a developer keeps in `.env` once the cluster has the variables of production.
 const DEVELOPMENT_VARIABLES: &str = "PASSWORD=development\n";
+pub const SECRET_FILE: &str = "./key.txt";
+pub const ENV_FILE: &str = "./.env";
 
 /// One of the copies of a project.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub struct Directory {
 }
 
 impl Checkout {
+    pub const OF_COLLEAGUE: Self = Self { is_on_server: false, number: u32::MAX };
+
     /// Returns the checkout to which the team changes from this one. A fresh clone gets the unused number.
     pub fn change(self, location: CheckoutLocation, unused_number: u32) -> Self {
         match location {
@@ -52,6 +56,10 @@ impl Directory {
     /// Adds the ignored file, which no clone has.
     pub fn add_local_file(&self) {
         update(&self.outer_path.join(LOCAL_FILE), Some(&LOCAL_SETTING.to_string()));
+    }
+
+    pub fn write_development_value(&self, file: &str) {
+        update(&self.outer_path.join(file), Some(DEVELOPMENT_VARIABLES));
     }
 
     /// Runs an action while the checkout has the defect that causes a mistake.

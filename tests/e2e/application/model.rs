@@ -122,7 +122,7 @@ impl Model {
                 next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
                 next.replace_pages(backup.version);
             }
-            Step::ChangeServer(ServerChange::Add) | Step::Repair(_) => {}
+            Step::ChangeServer(ServerChange::Add) | Step::Repair(_) | Step::DeployDevelopmentValues => {}
             // A cache starts empty on another server.
             Step::ChangeServer(_) => next.acknowledged.retain(|item| item.store != Store::Keys),
             Step::LoseAllServers => {

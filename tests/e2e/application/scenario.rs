@@ -20,6 +20,8 @@ const STEPS: usize = 15;
 /// The attempts to find a variation of a step that its project can have.
 const VARIATIONS_MAX: usize = 3;
 const STEPS_BEFORE_SERVER_CHANGES: usize = 2;
+/// The number of [`Step::DeployDevelopmentValues`], which no other step has.
+const COLLEAGUE_STEP: usize = 99;
 /// The time after a command for which a replaced replica may still answer. No orchestrator informs all hosts at once.
 const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
 
@@ -54,6 +56,11 @@ impl Scenario {
                 model = next;
                 steps.push((steps.len(), step));
             }
+        }
+        // Its position is the last draw of this sequence, so that it changes no other step.
+        if project.has_git {
+            let position = rng.random_range(STEPS_BEFORE_SERVER_CHANGES + 1..=STEPS);
+            steps.insert(position, (COLLEAGUE_STEP, Step::DeployDevelopmentValues));
         }
         // Incidents take minutes, so that each seed ends with at most one.
         let ending = if fault_rng.random_bool(0.5) {

@@ -23,6 +23,8 @@ pub enum Step {
     DeployFrom(CheckoutLocation, &'static [Edit]),
     /// Edits the project, deploys it with a mistake that has to be refused, and then without it.
     DeployAfterMistake(Mistake, &'static [Edit]),
+    /// A colleague deploys a clone whose untracked files have values for development. It needs Git.
+    DeployDevelopmentValues,
     Scale(Client, usize),
     /// Undoes the latest release of new code, in the cluster and in the checkout.
     RollBack,
@@ -321,6 +323,7 @@ impl Step {
             Self::RenameDatabaseWithoutPrune => &[Edit::RenameDatabase],
             Self::FirstDeployment
             | Self::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
+            | Self::DeployDevelopmentValues
             | Self::Scale(..)
             | Self::RollBack
             | Self::Repair(_)

@@ -1,11 +1,12 @@
 //! The commands with which a team carries out its steps.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::adopted_files::Conflict;
-use super::checkout::{self, Directory};
+use super::checkout::{self, Checkout, Directory};
 use super::cluster::{Cluster, MANAGER};
 use super::diagnosis::Diagnosis;
 use super::model::Model;
@@ -40,6 +41,8 @@ pub struct Team<'a> {
     dir: Directory,
     /// The value that the team has given to `stack env`.
     stored_variable: Option<u32>,
+    /// Each untracked file with a content, and the number of a checkout that has deployed it.
+    deployed_values: BTreeSet<(&'static str, u32, u32)>,
     /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
     backup: String,
     /// The steps and commands up to now.
@@ -62,6 +65,7 @@ impl<'a> Team<'a> {
             credentials: project.has_deploy_role.then(|| cluster.administer(&create_user).success()),
             dir: Directory::default(),
             stored_variable: None,
+            deployed_values: BTreeSet::new(),
             backup: String::new(),
             transcript: Vec::new(),
         }
@@ -92,12 +96,16 @@ impl<'a> Team<'a> {
             self.execute(User::Developer, &self.deploy_command(""), INTERRUPT_SECONDS);
         } else if let Step::DeployAfterMistake(mistake, _) = step {
             self.deploy_with_mistake(mistake, before)?;
+        } else if step == Step::DeployDevelopmentValues {
+            self.deploy_development_values(model)?;
         } else if let Step::DisturbedRelease(fault) = step {
             require_success(&self.deploy_with_fault(model, "", WAIT_SECONDS_MAX, Some(fault))?)?;
         }
         let conflicts = before.adopted.conflicts(before, model);
         for (user, line) in self.commands(step, before, model) {
-            let output = if conflicts.is_empty() {
+            let output = if let Some(file) = self.value_of_another_checkout(step, before, model) {
+                self.deploy_new_value(&line, file, before)?
+            } else if conflicts.is_empty() {
                 self.execute(user, &line, WAIT_SECONDS_MAX)
             } else {
                 self.deploy_over_adopted_files(&line, &conflicts, before)?
@@ -107,6 +115,7 @@ impl<'a> Team<'a> {
                 self.backup = backup_selector(&output.stdout);
             }
         }
+        self.record_deployed_values(step, model);
         let mut administrator =
             servers::Administrator { cluster: self.cluster, transcript: &mut self.transcript };
         if let Step::ChangeServer(change) = step {
@@ -131,6 +140,57 @@ impl<'a> Team<'a> {
         };
         let (dir, cause) = (self.dir.clone(), mistake.cause(&self.project));
         dir.with_defect(mistake, || self.require_refusal(&line, cause, before))
+    }
+
+    /// Deploys a colleague's clone, in which one untracked file at a time has a value for development.
+    fn deploy_development_values(&mut self, model: &Model) -> Result<(), Violation> {
+        let (own_dir, mut colleague) = (self.dir.clone(), model.clone());
+        colleague.checkout = Checkout::OF_COLLEAGUE;
+        for (file, _) in untracked_values(model) {
+            self.dir = checkout::write(self.cluster, self.stack, &colleague);
+            self.dir.add_local_file();
+            self.dir.write_development_value(file);
+            self.require_refusal(&self.deploy_command(""), file, model)?;
+        }
+        self.dir = own_dir;
+        Ok(())
+    }
+
+    fn record_deployed_values(&mut self, step: Step, model: &Model) {
+        if step == Step::RemoveAndDeploy {
+            self.deployed_values.clear();
+        }
+        for (file, value) in untracked_values(model) {
+            self.deployed_values.insert((file, value, model.version.origin.number));
+        }
+    }
+
+    /// Returns an untracked file that a step edits in a checkout that has never deployed its running content.
+    fn value_of_another_checkout(&self, step: Step, before: &Model, model: &Model) -> Option<&'static str> {
+        for ((file, old), (_, new)) in untracked_values(before).into_iter().zip(untracked_values(model)) {
+            let is_edited = old != new && step != Step::RollBack;
+            if is_edited && !self.deployed_values.contains(&(file, old, model.checkout.number)) {
+                return Some(file);
+            }
+        }
+        None
+    }
+
+    /// No orchestrator can tell such an edit from a value for development, so the team confirms it after a refusal.
+    fn deploy_new_value(
+        &mut self,
+        line: &str,
+        file: &'static str,
+        before: &Model,
+    ) -> Result<CommandOutput, Violation> {
+        let earlier = self.latest_release();
+        let output = self.execute(User::Developer, line, WAIT_SECONDS_MAX);
+        if output.is_success() || !output.stderr.contains(file) || self.latest_release() != earlier {
+            return Ok(output);
+        }
+        judge_replicas(before, &mut Visitors::new(self.cluster, &self.project, self.stack))?;
+        let line = line.replace("stack deploy", "stack deploy --accept-risk file-conflict");
+        Ok(self.execute(User::Developer, &line, WAIT_SECONDS_MAX))
     }
 
     /// Deploys, and follows the remedy for each expected conflict. Returns the output of the last attempt.
@@ -359,6 +419,7 @@ impl<'a> Team<'a> {
         commands.push(match step {
             Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
             | Step::ChangeServer(ServerChange::Add | ServerChange::Retire)
+            | Step::DeployDevelopmentValues
             | Step::Repair(_) => {
                 return commands;
             }
@@ -465,6 +526,18 @@ impl<'a> Team<'a> {
         };
         env
     }
+}
+
+/// Returns the files that Git does not track and that give the web service a value, each with that value.
+fn untracked_values(model: &Model) -> Vec<(&'static str, u32)> {
+    if !model.project.has_git {
+        return Vec::new();
+    }
+    let mut values = vec![(checkout::SECRET_FILE, model.version.secret)];
+    if model.project.variables == Variables::EnvFile {
+        values.push((checkout::ENV_FILE, model.version.variable));
+    }
+    values
 }
 
 /// Returns the first command that a refusal offers for replacing a file of a volume.
