@@ -64,6 +64,13 @@ pub(super) fn is_only_difference(
     Ok(deployed.iter().filter(is_expected).eq(&local))
 }
 
+/// Returns `true` if `tree` lacks a single file with its own mount, or a private file such as a key, which checkouts lack on
+/// purpose. Other ignored files are the output of a build, and keeping them would deploy a forgotten build as a success.
+pub(super) fn lacks_secrets(deployed: &[ProjectFile], tree: &Tree) -> bool {
+    let mut absent = deployed.iter().filter(|file| !is_directory(file) && !tree.contains_key(&file.path));
+    absent.any(|file| file.path.is_empty() || file.private.is_some())
+}
+
 fn is_directory(file: &ProjectFile) -> bool {
     file.kind == ProjectFileKind::Directory
 }
@@ -127,6 +134,20 @@ mod tests {
 
             assert_eq!(is_only_difference(&lacking, &deployed, &local).unwrap(), is_kept, "{source}: {edit}");
             assert_eq!(Vec::from_iter(lacking), expected, "{source}: {edit}");
+        }
+    }
+
+    #[test]
+    fn missing_key_is_a_secret_and_a_missing_build_is_not() {
+        let dir = checkout(
+            "mkdir certs dist; touch certs/key certs/chain dist/app.js local.ini; chmod 600 certs/key",
+        );
+        let allowed = [dir.path().canonicalize().unwrap()];
+        for (source, expected) in [("certs", true), ("local.ini", true), ("dist", false)] {
+            let tree = project_archive::tree::read(&dir.path().join(source), &allowed).unwrap();
+            let deployed = project_archive::pack("shop", "", &tree).unwrap().files;
+
+            assert_eq!(lacks_secrets(&deployed, &Tree::new()), expected, "{source}");
         }
     }
 }

@@ -204,8 +204,8 @@ impl Archives {
         Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new, adopted_at }.read(answer)?)
     }
 
-    /// Reports the deployed paths of an upload that Git ignores and this checkout lacks. Returns `true` if the upload
-    /// has no other difference, so that the running archive stands for it.
+    /// Reports the deployed paths of an upload that Git ignores and this checkout lacks. Returns `true` if these are
+    /// secrets and the upload has no other difference, so that the running archive stands for it.
     async fn check_ignored_files(
         &self,
         context: &Context,
@@ -227,7 +227,8 @@ impl Archives {
         answer.omission = Some(Omission { paths, reason: "Git ignores them".to_owned() });
         // A deployed `.env` would hide that the stored variables have replaced it.
         lacking.retain(|name| self.replaced_env_file != Some(path_of(name)));
-        let is_kept = ignored_files::is_only_difference(&lacking, &deployed, tree)?;
+        let is_kept = ignored_files::lacks_secrets(&deployed, tree)
+            && ignored_files::is_only_difference(&lacking, &deployed, tree)?;
         if tree.is_empty() {
             *tree = tree::empty();
         }
