@@ -70,7 +70,6 @@ fn values_that_work_differently_get_a_warning() {
         ("entrypoint: []", "without a `command`"),
         ("shm_size: 1g, volumes: ['/dev/shm:/dev/shm']", "`shm_size` has no effect"),
         ("shm_size: 1g, tmpfs: '/dev/shm/:exec'", "`shm_size` has no effect"),
-        ("logging: {driver: loki}", "json-file, local, none, fluentd, gelf, journald, syslog"),
         ("runtime: nvidia", "`gpus: all`"),
         ("command: serve --all &", "gets `&` as text"),
         ("entrypoint: a>b", "gets `>` as text"),

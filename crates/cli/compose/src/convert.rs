@@ -317,7 +317,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
             restart_policy: restart,
             placement: Some(deploy::placement(node, deploy)?),
             networks: network::attachments(key, node, namespace)?,
-            log_driver: container::log_driver(node),
+            log_driver: container::log_driver(node)?,
             ..TaskSpec::default()
         },
         update_config: deploy::rollout(rollouts.get("update_config"))?,

@@ -226,7 +226,8 @@ fn stack_conversion_errors_are_reported_together() {
   k: {image: x, ports: ['53:53', '80:8080']}
   l: {image: x, deploy: {placement: {constraints: [node.role=manager]}}}
   m: {image: Web}
-  n: {image: x, ports: ['81:80', {target: 8080, published: 81}]}",
+  n: {image: x, ports: ['81:80', {target: 8080, published: 81}]}
+  o: {image: x, logging: {driver: loki}}",
     )]);
 
     let expected = "\
@@ -242,7 +243,8 @@ compose.yaml:10:3: \"i+j\" cannot name a service: use letters, digits, - and _, 
 compose.yaml:11:24: port 80 is published by service `i+j` already
 compose.yaml:12:52: \"node.role=manager\" is not a constraint: use == or !=, such as node.role==manager
 compose.yaml:13:14: \"Web\" cannot name an image: invalid reference format: repository name (library/Web) must be lowercase
-compose.yaml:14:24: port 81 is published by service `n` already";
+compose.yaml:14:24: port 81 is published by service `n` already
+compose.yaml:15:35: there is no log driver \"loki\": use one of json-file, local, none, fluentd, gelf, journald, syslog";
     assert_eq!(error.unwrap_err().to_string(), expected);
 }
 

@@ -5,6 +5,7 @@ use engine_json::{
 };
 use flags::text::capability;
 use image_reference::familiar;
+use model::LogDriver;
 
 use super::{Namespace, device, mount};
 use crate::location::Problem;
@@ -60,9 +61,14 @@ fn entrypoint(node: &Node) -> Vec<String> {
     }
 }
 
-pub(super) fn log_driver(node: &Node) -> Option<Driver> {
-    let logging = node.get("logging")?;
-    Some(Driver { name: logging.text_of("driver"), options: logging.labels_of("options") })
+pub(super) fn log_driver(node: &Node) -> Result<Option<Driver>, Problem> {
+    let Some(logging) = node.get("logging") else { return Ok(None) };
+    let name = logging.text_of("driver");
+    if !name.is_empty() && !LogDriver::NAMES.contains(&name.as_str()) {
+        let (driver, names) = (logging.get("driver").unwrap_or(logging), LogDriver::NAMES.join(", "));
+        return Err(driver.problem(format!("there is no log driver {name:?}: use one of {names}")));
+    }
+    Ok(Some(Driver { name, options: logging.labels_of("options") }))
 }
 
 fn labels(node: &Node, namespace: &Namespace<'_>) -> Result<Labels, Problem> {

@@ -1,6 +1,4 @@
-//! Warnings about supported keys whose value has no effect, or cannot work.
-
-use model::LogDriver;
+//! Warnings about supported keys whose value has no effect.
 
 use super::mount::{SHARED_MEMORY, has_shared_memory};
 use crate::location::Diagnostics;
@@ -27,14 +25,5 @@ pub(super) fn warn(service: &Service, node: &Node, diagnostics: &mut Diagnostics
     if let Some(size) = node.get("shm_size").filter(|_| has_shared_memory(node)) {
         diagnostics
             .warn(size.problem(format!("`shm_size` has no effect: the service mounts {SHARED_MEMORY}")));
-    }
-    if let Some(driver) = node.get("logging").and_then(|logging| logging.get("driver"))
-        && let Some(name) =
-            driver.as_text().filter(|name| !name.is_empty() && !LogDriver::NAMES.contains(name))
-    {
-        let names = LogDriver::NAMES.join(", ");
-        diagnostics.warn(driver.problem(format!(
-            "there is no log driver {name:?}, so the tasks stay pending: use one of {names}"
-        )));
     }
 }
