@@ -120,7 +120,9 @@ fn docker_paths(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
         node.description.as_ref().is_some_and(|it| !it.serves_docker_paths())
             && matches_constraints(spec, node)
     };
-    let mut paths = spec.mounts().map(|mount| mount.driver_option("device").unwrap_or(&mount.source));
+    // Exporters of host metrics read the root directory, and need no files of containers.
+    let mounts = spec.mounts().filter(|mount| !(mount.read_only && mount.source == "/"));
+    let mut paths = mounts.map(|mount| mount.driver_option("device").unwrap_or(&mount.source));
     let path = paths.find(|path| {
         path.starts_with('/')
             && DockerPath::of(Path::new(path)).is_some_and(|kind| {

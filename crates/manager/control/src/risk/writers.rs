@@ -97,6 +97,8 @@ pub(super) fn databases(view: &View, spec: &ServiceSpec, is_selected: fn(&Mount)
 pub(super) fn sharing_note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let mut shared = Directory::written_by(view, spec);
     shared.retain(|it| it.has_data() && !it.is_exclusive() && it.declared().is_none());
+    // The replicas of a compose service are meant to share a directory of the project.
+    shared.retain(|it| it.mount.project_source().is_none());
     shared.retain(|it| it.writer_count(it.former_spec()) <= 1 && it.writer_count(Some(spec)) > 1);
     let text = format!("several tasks share {}", short_list(shared.iter().map(Directory::name).collect())?);
     let remedy = format!(

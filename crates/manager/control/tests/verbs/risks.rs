@@ -214,6 +214,16 @@ fn note_is_one_line_of_the_command_that_causes_it() {
 }
 
 #[test]
+fn read_only_mount_of_the_root_directory_gets_no_note() {
+    let mut exporter = spec("exporter bind=/");
+    exporter.task.container.mounts[0].read_only = true;
+
+    let lines = control::risk_warnings(&two_nodes("web"), &exporter, &RiskFacts::default());
+
+    assert_eq!(lines, Vec::<String>::new());
+}
+
+#[test]
 fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
     for (state, expected) in [
         ("app volume=data", "abandoned-data"),

@@ -161,6 +161,7 @@ fn replicas_that_share_a_volume_get_a_note_once() {
         ("node a", "web x2 volume=data", warning),
         ("node a | node b", "web x1 volume=data", None),
         ("node a | node b", "web x2 volume=data per-node", None),
+        ("node a", "web x2 project=1", None),
         ("node a | node b", "web x2 volume=data-{{.Task.Slot}}", None),
         ("node a | node b", "web global volume=data", None),
     ] {
