@@ -48,7 +48,9 @@ pub(crate) struct SchedulingRequest {
 impl SchedulingRequest {
     /// Returns `true` if the tasks need the nodes that have their data, so that a further node would not take them.
     pub(crate) fn is_bound(&self) -> bool {
-        self.volumes.iter().any(|volume| matches!(volume.location, Location::Copies(_)))
+        self.volumes
+            .iter()
+            .any(|volume| matches!(volume.location, Location::Copies(_) | Location::Beside { .. }))
     }
 
     /// Returns the requirements of the spec's tasks that have these volumes.

@@ -2,6 +2,7 @@
 
 mod adoption;
 mod bindings;
+mod connected;
 mod cutover;
 mod hostname;
 mod location;

@@ -1,5 +1,5 @@
-//! The order in which services that share volumes are written. The first one to be placed chooses the node of its
-//! volumes, so that two databases which are placed before their backup service would end up on different nodes.
+//! The order in which services that share volumes are written. The first one to be placed chooses the node of all
+//! volumes that are needed together.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,31 +8,22 @@ use engine_json::{ServiceLabels, ServiceSpec};
 
 /// Returns the indexes of the services that share a volume with another one, in the order in which to write them.
 ///
-/// Those with a host directory or more constraints come first, since they have fewer nodes to choose from. Among equals,
-/// each service follows one with which it shares a volume, if there is any.
+/// Those with a host directory or more constraints come first, since they have fewer nodes to choose from.
 pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
     let volumes: Vec<BTreeSet<String>> = specs.iter().map(|spec| binding_names(spec)).collect();
     let mut users: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (index, names) in volumes.iter().enumerate() {
         names.iter().for_each(|name| users.entry(name).or_default().push(index));
     }
-    users.retain(|_, indexes| indexes.len() > 1);
-    let priority = |index: usize, is_connected: bool| {
+    let is_shared = |name: &String| users[name.as_str()].len() > 1;
+    let mut order: Vec<usize> =
+        (0..specs.len()).filter(|index| volumes[*index].iter().any(is_shared)).collect();
+    order.sort_by_key(|index| {
         let constraints =
-            specs[index].task_template.placement.as_ref().map(|placement| &placement.constraints);
-        let has_directory = volumes[index].iter().any(|name| model::is_host_directory(name));
-        (Reverse((constraints.map_or(0, Vec::len), has_directory)), Reverse(is_connected), index)
-    };
-    let mut queue: BTreeSet<_> = users.values().flatten().map(|index| priority(*index, false)).collect();
-    let mut order = Vec::new();
-    while let Some((_, _, next)) = queue.pop_first() {
-        order.push(next);
-        for other in volumes[next].iter().filter_map(|name| users.remove(name.as_str())).flatten() {
-            if queue.remove(&priority(other, false)) {
-                queue.insert(priority(other, true));
-            }
-        }
-    }
+            specs[*index].task_template.placement.as_ref().map(|placement| &placement.constraints);
+        let has_directory = volumes[*index].iter().any(|name| model::is_host_directory(name));
+        Reverse((constraints.map_or(0, Vec::len), has_directory))
+    });
     order
 }
 
@@ -66,12 +57,6 @@ mod tests {
         };
         let specs: Vec<ServiceSpec> = services.iter().map(spec).collect();
         write_order(&specs.iter().collect::<Vec<_>>())
-    }
-
-    #[test]
-    fn each_service_follows_one_with_a_common_volume() {
-        assert_eq!(order(&[(&["a"], 0), (&["b"], 0), (&["a", "b"], 0)]), [0, 2, 1]);
-        assert_eq!(order(&[(&["a", "b"], 0), (&["c", "d"], 0), (&["d"], 0), (&["b", "c"], 0)]), [0, 3, 1, 2]);
     }
 
     #[test]

@@ -54,7 +54,11 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
         Location::Ambiguous(nodes) => {
             Some(format!("{} has several copies, on {}", model::describe_binding(name), names(view, nodes)))
         }
-        Location::New | Location::Apart(_) | Location::Copies(_) | Location::Mounted(_) => None,
+        Location::New
+        | Location::Beside { .. }
+        | Location::Apart(_)
+        | Location::Copies(_)
+        | Location::Mounted(_) => None,
     })
 }
 
@@ -118,8 +122,17 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             format!("has the copy of volume {name} of another replica"),
             "add a node, on which this replica starts with a new copy",
         ),
+        Location::Beside { volume: other, node: owner } => explain_beside(view, other, *owner),
         Location::New => Reason::no_description(),
     }
+}
+
+fn explain_beside(view: &View, other: &str, owner: NodeId) -> Reason {
+    let (other, owner) = (model::describe_binding(other), names(view, &[owner].into()));
+    Reason::new(
+        format!("lacks {other}, which the stack needs on one node with the new volumes of this service"),
+        format!("let the task run on {owner}, or move that data first"),
+    )
 }
 
 fn explain_directory(view: &View, path: &str, bound: &BTreeSet<NodeId>, node: &Node, bind: &str) -> Reason {
@@ -171,7 +184,11 @@ fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
     let own = match &volume.location {
         Location::Lost(node) => Some(*node),
         Location::Copies(nodes) => nodes.first().copied().filter(|_| nodes.len() == 1),
-        Location::New | Location::Apart(_) | Location::Mounted(_) | Location::Ambiguous(_) => None,
+        Location::New
+        | Location::Beside { .. }
+        | Location::Apart(_)
+        | Location::Mounted(_)
+        | Location::Ambiguous(_) => None,
     };
     let has_several = view.volume_binding(&volume.name).is_some_and(|binding| binding.copies.len() > 1);
     let own = own

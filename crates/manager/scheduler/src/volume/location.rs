@@ -6,7 +6,7 @@ use model::{BoundCopy, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBin
 use store::View;
 
 use super::adoption::last_started;
-use super::{Bindings, Replica, binding_names, bound_volume_names, is_single_replica};
+use super::{Bindings, Replica, binding_names, bound_volume_names, connected, is_single_replica};
 use crate::request::parse_constraints;
 
 /// A volume that restricts the nodes of a task.
@@ -21,6 +21,8 @@ pub(crate) struct VolumeRequirement {
 pub(crate) enum Location {
     /// Nowhere yet: the node of the task creates the volume.
     New,
+    /// Nowhere yet, but services need it together with another volume, which is on this node.
+    Beside { volume: String, node: NodeId },
     /// The copy on one of these nodes.
     Copies(BTreeSet<NodeId>),
     /// Any node but these, whose copies are for other replicas. The replica has no data yet.
@@ -38,6 +40,7 @@ impl Location {
     pub(crate) fn allows(&self, node: NodeId) -> bool {
         match self {
             Self::New => true,
+            Self::Beside { volume: _, node: required } => *required == node,
             Self::Apart(taken) => !taken.contains(&node),
             Self::Copies(nodes) | Self::Mounted(nodes) => nodes.contains(&node),
             Self::Lost(_) | Self::Ambiguous(_) => false,
@@ -67,7 +70,15 @@ pub(crate) fn requirements(
         };
         VolumeRequirement { name, location }
     };
-    binding_names(view, &service.spec, spec, slot).into_iter().map(requirement).collect()
+    let mut volumes: Vec<VolumeRequirement> =
+        binding_names(view, &service.spec, spec, slot).into_iter().map(requirement).collect();
+    if volumes.iter().all(|volume| volume.location == Location::New)
+        && let Some(first) = volumes.first_mut()
+        && let Some(location) = connected::locate(bindings, &service.spec, spec)
+    {
+        first.location = location;
+    }
+    volumes
 }
 
 /// The search for the data of one replica in one volume.

@@ -84,6 +84,35 @@ fn single_replicas_and_jobs_that_share_a_volume_run_on_one_node() {
 }
 
 #[test]
+fn new_volume_is_created_beside_those_that_its_stack_needs_with_it() {
+    let (bound, web) = ("bound app b:x=", "web x0 stack=s volume=app volume=logs");
+    for (others, words, node) in [
+        (format!("{bound} | {web}"), "", "b"),
+        (web.to_owned(), "", "b"),
+        ("web x0 stack=s volume=app volume=tmp | cron x0 stack=s volume=tmp volume=logs".to_owned(), "", "b"),
+        (format!("{bound} | {web}"), "where=node.hostname==a", "a"),
+        (format!("{bound} | {web} per-node"), "", "a"),
+        (format!("{bound} | web x0 stack=s volume=app"), "", "a"),
+    ] {
+        plans(
+            &format!(
+                "node a | node b volume=app:x | {others} | logs stack=s volume=logs {words} : 1 pending"
+            ),
+            &format!("logs.1→{node} | +bound logs {node}=logs.1"),
+        );
+    }
+}
+
+#[test]
+fn volumes_that_a_later_service_needs_together_start_on_one_node() {
+    plans(
+        "node a | node b | one stack=s volume=x : 1 pending | two stack=s volume=y : 1 pending \
+         | backup x0 stack=s volume=x volume=y",
+        "one.1→a | two.1→a | +bound x a=one.1 | +bound y a=two.1",
+    );
+}
+
+#[test]
 fn each_slot_returns_to_its_expanded_name() {
     let service = "db x2 volume=data-{{.Task.Slot}} : 1 pending, 2 pending";
 
