@@ -108,7 +108,9 @@ impl Archives {
         answer
     }
 
-    /// Gives the answer its archive, unless a volume would get no files.
+    /// Gives the answer its archive, unless an existing volume would get no files.
+    ///
+    /// A new volume gets an empty archive, so that a rollback can remove the files that later releases have added.
     async fn pack_source(
         &mut self,
         context: &Context,
@@ -117,7 +119,7 @@ impl Archives {
     ) -> Result<()> {
         let SourceQuery { path, content } = answer.query.clone();
         let is_volume = matches!(content, SourceContent::NewVolume | SourceContent::ExistingVolume);
-        if is_volume && answer.kind == PathKind::Missing {
+        if content == SourceContent::ExistingVolume && answer.kind == PathKind::Missing {
             return Ok(());
         }
         let (mut git, running) = (FileStatuses::read(&path).await?, queries.running_archives.get(&path));
@@ -152,7 +154,10 @@ impl Archives {
             }
         }
         if is_volume && tree.len() <= 1 && tree.values().all(Entry::is_directory) {
-            return Ok(());
+            if content == SourceContent::ExistingVolume {
+                return Ok(());
+            }
+            tree = tree::empty();
         }
         for (name, entry) in tree.iter().filter(|(name, _)| !originals.contains(*name)) {
             if matches!(entry, Entry::File { source, .. } if build_cli::is_lfs_pointer(source)) {
@@ -163,7 +168,7 @@ impl Archives {
         let is_format_6 = queries.format < FormatVersion::V7.number();
         let mut source = Source { stack, salt, tree, is_format_6, ..Source::default() };
         if is_volume {
-            let is_file = !path.is_dir();
+            let is_file = path.exists() && !path.is_dir();
             if is_file {
                 source.tree = tree::single_file(FILE_NAME, source.tree);
             }
@@ -194,7 +199,9 @@ impl Archives {
         let root = &answer.query.path.clone();
         let is_new = match answer.query.content {
             SourceContent::Empty => return Ok(tree::empty()),
-            SourceContent::ReadOnly if answer.kind == PathKind::Missing => return Ok(Tree::new()),
+            SourceContent::ReadOnly | SourceContent::NewVolume if answer.kind == PathKind::Missing => {
+                return Ok(Tree::new());
+            }
             SourceContent::ReadOnly => return Ok(tree::read(root, &self.allowed)?),
             SourceContent::NewVolume => true,
             SourceContent::ExistingVolume => false,
@@ -322,7 +329,9 @@ impl Archives {
         for (source, PendingArchive { packed, base }) in
             missing.archives.iter().filter_map(|it| needed.get(it).zip(self.packed.get(it)))
         {
-            context.console.write_line(&format!("Uploading {source}"))?;
+            if packed.files.iter().any(|file| file.kind != ProjectFileKind::Directory) {
+                context.console.write_line(&format!("Uploading {source}"))?;
+            }
             let mut route = self.route(&packed.archive.digest().to_string());
             if let Some(base) = base {
                 route = route.with("base", base);
