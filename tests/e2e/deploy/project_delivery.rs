@@ -113,7 +113,8 @@ fn edits_arrive_and_written_files_stay() {
 #[test]
 fn fresh_clone_on_the_server_gets_its_missing_data_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let lab = Lab::start_hiding("fresh-clone", 1, 1, &[dir.path()]);
+    let notes = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("fresh-clone", 1, 1, &[dir.path(), notes.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
     let project = dir.path().join("shop").display().to_string();
@@ -127,7 +128,26 @@ fn fresh_clone_on_the_server_gets_its_missing_data_directory() {
     assert!(first.is_success() && !first.stderr.contains("is missing"), "{first:?}");
     drover.run("exec shop_web ls /app/data").prints(&["PG_VERSION"]);
     lab.sh("m1", &deploy).prints(&["Keeping services"]);
+
+    // A volume that has started without files returns to that.
+    let deploy = "drover stack deploy --resolve-image never notes";
+    fs::write(notes.path().join("compose.yaml"), NOTES).unwrap();
+    let shop = Shop { lab: &lab, project: notes.path() };
+    shop.sh(&format!("{deploy} && mkdir pages && touch pages/added && {deploy}")).success();
+    drover.run("exec notes_web test -e /pages/added").success();
+    drover.run("stack rollback notes").success();
+    drover.run("exec notes_web test ! -e /pages/added").success();
 }
+
+const NOTES: &str = "
+services:
+  web:
+    image: busybox
+    init: true
+    command: sleep 999
+    volumes: ['./pages:/pages']
+    deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+";
 
 const BUILT: &str = "
 services:
