@@ -189,7 +189,7 @@ impl<'a> Team<'a> {
             return Ok(output);
         }
         judge_replicas(before, &mut Visitors::new(self.cluster, &self.project, self.stack))?;
-        let line = line.replace("stack deploy", "stack deploy --accept-risk file-conflict");
+        let line = line.replace("stack deploy", "stack deploy --accept-risk untracked-file");
         Ok(self.execute(User::Developer, &line, WAIT_SECONDS_MAX))
     }
 

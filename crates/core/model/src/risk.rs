@@ -91,8 +91,7 @@ risks! {
     UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
     TraefikSettings = "traefik-settings",
-    /// The edit of a project file does not arrive, since the application has changed that file too. Or an untracked file
-    /// replaces that of another checkout.
+    /// The edit of a project file does not arrive, since the application has changed that file too.
     FileConflict = "file-conflict",
     /// A new project volume gets a database from the computer of the user.
     LocalDatabase = "local-database",
@@ -102,6 +101,8 @@ risks! {
     UnsetVariable = "unset-variable",
     /// A mount or an image gets a pointer of Git LFS in the place of a file.
     LfsPointer = "lfs-pointer",
+    /// A file that Git does not track replaces the one that another checkout has deployed.
+    UntrackedFile = "untracked-file",
 }
 
 impl Risk {
@@ -140,6 +141,7 @@ impl Risk {
                 | Self::OmittedFile
                 | Self::UnsetVariable
                 | Self::LfsPointer
+                | Self::UntrackedFile
         )
     }
 

@@ -186,6 +186,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::FileConflict
         | Risk::LocalDatabase
         | Risk::LfsPointer
+        | Risk::UntrackedFile
         | Risk::OmittedFile
         | Risk::UnsetVariable
         | Risk::UnplannedRun

@@ -72,7 +72,9 @@ fn is_undone(sequence: u64, releases: &[&Release]) -> bool {
 
 fn conflict(stack: &str, path: &str, kind: InputKind) -> RiskFinding {
     let action = match kind {
-        ProjectEnvFile => format!("run `drover stack env import {stack}` in that checkout"),
+        ProjectEnvFile => {
+            format!("run `drover stack env import {stack}` where production's file is, not here")
+        }
         Secret => "move your file away".to_owned(),
         NamedEnvFile | EnvFile | Other => "use the file of that checkout".to_owned(),
     };
@@ -80,5 +82,5 @@ fn conflict(stack: &str, path: &str, kind: InputKind) -> RiskFinding {
         "./{path}, which Git does not track, differs from the deployed one, which came from another checkout"
     );
     let remedy = format!("to keep the deployed values, {action}; accepting replaces them");
-    RiskFinding::new(Risk::FileConflict, text, remedy)
+    RiskFinding::new(Risk::UntrackedFile, text, remedy)
 }

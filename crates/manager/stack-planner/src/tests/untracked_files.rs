@@ -8,7 +8,7 @@ use test_manager::TestManager;
 
 use super::{container, deploy, refusal, request, with_secret};
 
-const CONFLICT: &str = "service shop_web: risk file-conflict: ./file, which Git does not track, differs from the \
+const CONFLICT: &str = "service shop_web: risk untracked-file: ./file, which Git does not track, differs from the \
                         deployed one, which came from another checkout: to keep the deployed values, ";
 
 fn with_file(
@@ -35,7 +35,8 @@ fn parse(step: &str, number: usize) -> StackRequest {
     let version = format!("VERSION={number}");
     let web = container(&json!({"Env": [format!("A={}", &content[..1]), &version]}));
     let mut request = request(&[("other", container(&json!({"Env": [&version]}))), ("web", web)]);
-    request.accept_risks.extend((option == Some("accept")).then(|| "file-conflict".to_owned()));
+    request.accept_risks.extend((option == Some("accept")).then(|| "untracked-file".to_owned()));
+    request.accept_risks.extend((option == Some("other-risk")).then(|| "file-conflict".to_owned()));
     let kind = if option == Some("named") { InputKind::NamedEnvFile } else { InputKind::ProjectEnvFile };
     with_file(request, checkout, kind, content, &format!("{}.A", UnsetVariable::ENVIRONMENT))
 }
@@ -63,6 +64,7 @@ async fn only_a_checkout_that_has_deployed_the_present_content_may_replace_it() 
         ("server p", "laptop p", false),
         ("server p", "laptop d", true),
         ("server p", "laptop d accept", false),
+        ("server p", "laptop d other-risk", true),
         ("server p", "laptop d named", false),
         ("server p named", "laptop d", true),
         ("server p, laptop p", "laptop q", false),
@@ -97,7 +99,8 @@ async fn only_a_checkout_that_has_deployed_the_present_content_may_replace_it() 
         let text = refusal(&manager, &parse(last, 100)).await;
 
         assert_eq!(text.contains(CONFLICT), is_refused, "{history}; {last}: {text}");
-        assert_eq!(text.contains("`drover stack env import shop`"), is_refused, "{text}");
+        let remedy = "`drover stack env import shop` where production's file is, not here";
+        assert_eq!(text.contains(remedy), is_refused, "{text}");
         assert!(text.is_empty() != is_refused && !text.contains("shop_other"), "{history}; {last}: {text}");
     }
 }
