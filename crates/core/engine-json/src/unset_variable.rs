@@ -13,9 +13,9 @@ pub struct VariableFacts {
     /// The files of `--env-file` in their order, by their paths in the project.
     pub named_env_files: Vec<String>,
     pub unset: Vec<UnsetVariable>,
-    /// The absolute directory of the Git work tree.
+    /// The absolute directory of the Git work tree; empty without Git.
     pub checkout: String,
-    /// Those that Git does not track, by their paths in the work tree.
+    /// Those that Git does not track, by their paths in the work tree, or else in the project.
     pub untracked_files: BTreeMap<String, InputFile>,
 }
 

@@ -30,11 +30,14 @@ impl Planner<'_> {
         let next_release = releases.last().map_or(1, |last| last.sequence + 1);
         let release = if changes.iter().any(ServiceChange::is_written) { next_release } else { 0 };
         let checkout = digest(&self.request.variables.checkout);
+        // Without Git, a file for development cannot be told from an edit of the project.
+        let has_git = !self.request.variables.checkout.is_empty();
         let mut conflicts: BTreeMap<String, Vec<RiskFinding>> = BTreeMap::new();
         for (path, file) in &self.request.variables.untracked_files {
             let content = digest(&format!("{} {}", self.observed.salt, file.digest));
             let mut deployed = DeployedFile { path: path.clone(), content, checkouts: Vec::new(), release };
-            let may_edit = |it: &DeployedFile| it.checkouts.contains(&checkout) || file.kind == NamedEnvFile;
+            let may_edit =
+                |it: &DeployedFile| it.checkouts.contains(&checkout) || file.kind == NamedEnvFile || !has_git;
             match record.iter().rposition(|it| it.path == *path) {
                 // It moves to the end, since a full record drops its first entries.
                 Some(last) if record[last].content == content => deployed = record.remove(last),
@@ -61,12 +64,13 @@ fn is_changed_by(change: &ServiceChange<'_>, file: &InputFile) -> bool {
     file.settings.iter().any(|(name, setting)| *name == change.spec.name && changes_setting(change, setting))
 }
 
-/// Returns `true` if the release with this sequence has not taken effect, or a rollback has returned to an earlier one.
+/// Returns `true` if the release with this sequence was cancelled, or a rollback has returned to an earlier one.
 fn is_undone(sequence: u64, releases: &[&Release]) -> bool {
     let Some(release) = releases.iter().find(|it| it.sequence == sequence) else { return false };
     let mut restored =
         releases.iter().filter(|it| it.sequence > sequence).filter_map(|it| it.kind.restored_number());
-    matches!(release.state, ReleaseState::Failed | ReleaseState::Cancelled)
+    release.state == ReleaseState::Cancelled
+        || release.rollback.is_some()
         || restored.any(|to| Some(to) < release.number)
 }
 

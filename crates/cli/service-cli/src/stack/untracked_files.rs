@@ -10,7 +10,8 @@ use super::git::{self, FileStatuses};
 /// Adds the input files that Git does not track to the facts of a stack. `explicit` has the paths of the env files that
 /// the command line names.
 pub(super) async fn describe(stack: &mut Stack, explicit: &[String]) -> Result<()> {
-    let Some(root) = git::work_tree(&stack.project_mounts.dir).await? else { return Ok(()) };
+    let work_tree = git::work_tree(&stack.project_mounts.dir).await?;
+    let root = work_tree.clone().unwrap_or_else(|| git::resolve(&stack.project_mounts.dir));
     let mut files = stack.input_files.clone();
     for ProjectMount { service, source, target, .. } in &stack.project_mounts.mounts {
         let path = if source.is_dir() { source.join(".env") } else { source.clone() };
@@ -40,7 +41,7 @@ pub(super) async fn describe(stack: &mut Stack, explicit: &[String]) -> Result<(
         }
         stack.variables.untracked_files.insert(name, file);
     }
-    stack.variables.checkout = root.display().to_string();
+    stack.variables.checkout = work_tree.map(|dir| dir.display().to_string()).unwrap_or_default();
     Ok(())
 }
 
@@ -83,7 +84,7 @@ secrets: {key: {file: key}}' >compose.yaml";
             ("save", "", ".env ProjectEnvFile, db.env EnvFile"),
             ("save", ".env", ".env NamedEnvFile, db.env EnvFile"),
             ("FILES; save", "", ""),
-            ("FILES", "", ""),
+            ("FILES", "", ".env ProjectEnvFile, api/.env Other, db.env EnvFile, ini Other, key Secret"),
         ] {
             let files = described(&script.replace("FILES", FILES), option).await;
 

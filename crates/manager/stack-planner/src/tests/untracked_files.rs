@@ -19,7 +19,7 @@ fn with_file(
     setting: &str,
 ) -> StackRequest {
     let settings = [("shop_web".to_owned(), setting.to_owned())].into();
-    request.variables.checkout = checkout.to_owned();
+    request.variables.checkout = if checkout == "no-git" { String::new() } else { checkout.to_owned() };
     request
         .variables
         .untracked_files
@@ -47,7 +47,11 @@ async fn end_last_release(manager: &TestManager, outcome: &str) {
     let view = manager.view();
     let mut release = Release::clone(view.releases_of_stack("shop").next_back().unwrap());
     match outcome {
-        "failed" => release.state = ReleaseState::Failed,
+        "paused" => release.state = ReleaseState::Failed,
+        "failed" => {
+            release.state = ReleaseState::Failed;
+            release.rollback = Some(release.id);
+        }
         "cancelled" => release.state = ReleaseState::Cancelled,
         _ => {
             release.kind =
@@ -72,6 +76,12 @@ async fn only_a_checkout_that_has_deployed_the_present_content_may_replace_it() 
         ("server p, laptop p, server q", "laptop p", true),
         ("server p, laptop d accept", "laptop e", false),
         ("server p, laptop d accept", "server p", true),
+        ("no-git p", "laptop d", true),
+        ("no-git p", "laptop p", false),
+        ("laptop p", "no-git q", false),
+        // A failed release without a rollback still runs.
+        ("server p, paused", "laptop d", true),
+        ("server p, laptop p, server q, paused", "laptop p", true),
         // A difference that changes no value.
         ("server p", "laptop p+", false),
         ("server p, laptop p+", "server q", false),
