@@ -36,6 +36,8 @@ pub(crate) struct ProjectFiles {
     pub bindings: BTreeMap<String, String>,
     /// See [`model::StackInput::host_files`].
     pub host_files: BTreeSet<u64>,
+    /// A line for each source whose running archive stays in the place of missing files.
+    pub kept_files: Vec<String>,
     risk_facts: DeploymentFacts,
 }
 

@@ -137,6 +137,8 @@ impl Planner<'_> {
         steps.extend(order.iter().filter_map(|index| self.release_step(&changes[*index], &records.reports)));
         let unchanged = trial.writes.split_off(changes.iter().filter(|change| change.is_written()).count());
         let notes = self.mark_repeated(&trial.writes, &unchanged);
+        // These are outcomes of each deployment, so they never count as repeated.
+        self.output.warnings.extend(files.kept_files.iter().map(|line| format!("warning: {line}")));
         Some(Plan {
             output: StackPlan::default(),
             view: self.with_planned_bindings(trial.view, &files),

@@ -30,6 +30,7 @@ pub(super) struct Converter<'p, 'a> {
     pub host_files: BTreeSet<u64>,
     pub warnings: Vec<MountMessage>,
     errors: Vec<MountMessage>,
+    kept_files: Vec<MountMessage>,
     risk_facts: DeploymentFacts,
 }
 
@@ -65,6 +66,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             host_files: BTreeSet::new(),
             warnings: Vec::new(),
             errors: Vec::new(),
+            kept_files: Vec::new(),
             risk_facts: DeploymentFacts { host_data: record::host_data(facts), ..DeploymentFacts::default() },
         }
     }
@@ -97,7 +99,14 @@ impl<'p, 'a> Converter<'p, 'a> {
             queries.format = self.planner.view.format().number();
             queries.database_paths = self.database_paths;
         }
-        ProjectFiles { mounts, bindings, host_files: self.host_files, risk_facts: self.risk_facts }
+        let kept_files = MountMessage::lines(self.kept_files);
+        ProjectFiles {
+            mounts,
+            bindings,
+            kept_files,
+            host_files: self.host_files,
+            risk_facts: self.risk_facts,
+        }
     }
 
     fn volume_roots(&self) -> Vec<VolumeRoot<'p>> {
@@ -209,7 +218,7 @@ impl<'p, 'a> Converter<'p, 'a> {
         let names = self.facts.names.listed(paths);
         if self.planner.running_archive(&source.mount.source).as_deref() == Some(archive) {
             let text = format!("keeping the deployed {names}, which Git ignores and this checkout lacks");
-            self.warn(source, &text);
+            self.kept_files.push(MountMessage::new(&source.mount, &text));
             return;
         }
         let text = format!("the deployed {names} would be deleted: Git ignores it, and the upload lacks it");

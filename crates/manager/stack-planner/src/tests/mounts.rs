@@ -326,11 +326,11 @@ async fn ignored_path_that_a_checkout_lacks_is_kept_with_the_running_archive_or_
         request
     };
 
-    for is_repeated in [false, true] {
+    for _ in 0..2 {
         let plan = plan_with(&manager, lacking(&running, &[]), &["a"], &[]).await.unwrap();
         commit(&manager, &plan).await.unwrap();
         let line = plan.output.warnings.iter().find(|it| it.contains("keeping the deployed ./site")).unwrap();
-        assert_eq!(plan.output.repeated.contains(line), is_repeated);
+        assert!(!plan.output.repeated.contains(line));
     }
     let Outcome::Refused(refused) = outcome(&manager, &lacking(&other, &[]), &observed).await else {
         panic!("the plan is not refused");
