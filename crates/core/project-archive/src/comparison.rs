@@ -50,9 +50,19 @@ impl VolumeEntry {
 /// if it is unknown.
 pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFiles) -> Vec<FileChange> {
     let origin = project.first().and_then(|file| file.origin.as_deref());
+    let is_whole_project = project.iter().any(is_source_at_top);
     let [last, project] = [last, project].map(by_path);
-    let mut comparison = Comparison { last, project, origin, volume, written_folders: BTreeSet::new() };
-    comparison.written_folders = &comparison.find_written_folders() - &comparison.find_rebuilt_folders();
+    let mut comparison = Comparison {
+        last,
+        project,
+        origin,
+        is_whole_project,
+        volume,
+        written_folders: BTreeSet::new(),
+        rebuilt_folders: BTreeSet::new(),
+    };
+    comparison.rebuilt_folders = comparison.find_rebuilt_folders();
+    comparison.written_folders = &comparison.find_written_folders() - &comparison.rebuilt_folders;
     let paths: BTreeSet<&str> = comparison.last.keys().chain(comparison.project.keys()).copied().collect();
     let changes = paths.into_iter().filter(|path| !path.is_empty());
     changes
@@ -119,6 +129,14 @@ fn is_ignored_file(file: &ProjectFile) -> bool {
     file.git_status == Some(GitStatus::Ignored) && file.kind != ProjectFileKind::Directory
 }
 
+/// Returns `true` for a visible file at the top of a source that Git does not ignore.
+fn is_source_at_top(file: &ProjectFile) -> bool {
+    matches!(file.git_status, Some(GitStatus::Tracked | GitStatus::Untracked))
+        && file.kind != ProjectFileKind::Directory
+        && !file.path.starts_with('.')
+        && !file.path.contains('/')
+}
+
 fn by_path(files: &[ProjectFile]) -> Files<'_> {
     files.iter().map(|file| (file.path.as_str(), file)).collect()
 }
@@ -130,9 +148,13 @@ struct Comparison<'a> {
     project: Files<'a>,
     /// The directory from which the project was packed.
     origin: Option<&'a str>,
+    /// Set if the source is more than a directory of build output.
+    is_whole_project: bool,
     volume: &'a VolumeFiles,
     /// The folders that directly contain a written file, and get no new build.
     written_folders: BTreeSet<&'a str>,
+    /// The folders in which this delivery replaces build output.
+    rebuilt_folders: BTreeSet<&'a str>,
 }
 
 impl<'a> Comparison<'a> {
@@ -235,17 +257,25 @@ impl<'a> Comparison<'a> {
             Some(_) => return conflict,
             None => {}
         }
-        let is_as_delivered = self.is_delivered(path);
-        if self.has(&self.project, path) && !is_as_delivered {
+        let is_unwritten = self.is_delivered(path);
+        if self.has(&self.project, path) && !is_unwritten {
             return FileAction::Present;
         }
         if !self.is_replaceable(path) {
             return conflict;
         }
-        if self.may_be_data(new) && !is_as_delivered {
-            return FileAction::Skip;
+        if self.may_be_data(new) && !is_unwritten {
+            return if self.is_part_of_build(path) { FileAction::Conflict } else { FileAction::Skip };
         }
         if self.volume.contains_key(path) { FileAction::Update } else { FileAction::Add }
+    }
+
+    /// Returns `true` below a rebuilt folder, where a skipped file would leave half a build. The top of a whole project
+    /// does not count.
+    fn is_part_of_build(&self, path: &str) -> bool {
+        let mut folders = path.match_indices('/').map(|(end, _)| &path[..end]);
+        folders.any(|folder| self.rebuilt_folders.contains(folder))
+            || (self.rebuilt_folders.contains("") && !self.is_whole_project)
     }
 
     fn is_replaceable(&self, path: &str) -> bool {

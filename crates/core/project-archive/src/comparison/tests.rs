@@ -103,7 +103,10 @@ fn folder_in_which_an_ignored_file_is_replaced_gets_the_whole_build() {
         ["!d/index=1", "!d/index=2 !d/map=2", "d/index=1 d/map=9", "Update d/index, Skip d/map"],
         ["d/index=1", "d/index=2 !d/new=2", "d/index=1 d/map=9", "Update d/index, Skip d/new"],
         ["!.env=1", "!.env=2 !new=2", ".env=1 log=9", "Update .env, Skip new"],
-        ["!index=1", "!index=2 !up/new=2", "index=1 up/photo=9", "Update index, Skip up/new"],
+        ["app=1 !index=1", "app=1 !index=2 !up/new=2", "index=1 up/photo=9", "Update index, Skip up/new"],
+        ["!index=1", "!index=2 !js/new=2", "index=1 js/map=9", "Update index, Conflict js/new"],
+        ["!d/a=1", "app=1 !d/a=2 !d/js/b=2", "d/a=1 d/js/map=9", "Add app, Update d/a, Conflict d/js/b"],
+        ["!d/a=1", "!d/a=2 !up/b=2", "d/a=1 up/photo=9", "Update d/a, Skip up/b"],
     ]);
 }
 
