@@ -185,7 +185,7 @@ impl FileStatuses {
         self.of(path) == GitStatus::Tracked && !self.modified.contains(path)
     }
 
-    fn has_repository(&self) -> bool {
+    pub(super) fn has_repository(&self) -> bool {
         self.root.is_some()
     }
 

@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
 use compose::Stack;
 use engine_json::{
-    ArchiveBase, ClientQueries, LocalPath, Omission, PackedSource, PathKind, ProjectArchives, ProjectFile,
-    ProjectFileKind, SourceContent, SourceQuery,
+    ArchiveBase, ClientQueries, GitStatus, LocalPath, Omission, PackedSource, PathKind, ProjectArchives,
+    ProjectFile, ProjectFileKind, SourceContent, SourceQuery,
 };
 use image_reference::{Digest, ProjectArchive};
 use model::FormatVersion;
@@ -37,6 +37,17 @@ pub(super) fn inspect(path: &Path) -> LocalPath {
         is_database: has_database_files(path),
         identity: project_archive::path_identity(path),
     }
+}
+
+/// The file of a volume for a single file does not count, since its mount needs it.
+async fn has_deleted_files(git: &FileStatuses, deployed: &[ProjectFile]) -> Result<bool> {
+    let mut tracked = BTreeSet::new();
+    for file in deployed.iter().filter(|file| file.kind != ProjectFileKind::Directory) {
+        if file.git_status == Some(GitStatus::Tracked) && file.path != FILE_NAME {
+            tracked.insert(file.path.clone());
+        }
+    }
+    Ok(git.has_repository() && !git.deleted(&tracked).await?.is_empty())
 }
 
 /// The archives of one command.
@@ -108,7 +119,7 @@ impl Archives {
         answer
     }
 
-    /// Gives the answer its archive, unless an existing volume would get no files.
+    /// Gives the answer its archive, unless an existing volume would neither get nor lose files.
     ///
     /// A new volume gets an empty archive, so that a rollback can remove the files that later releases have added.
     async fn pack_source(
@@ -119,15 +130,19 @@ impl Archives {
     ) -> Result<()> {
         let SourceQuery { path, content } = answer.query.clone();
         let is_volume = matches!(content, SourceContent::NewVolume | SourceContent::ExistingVolume);
-        if content == SourceContent::ExistingVolume && answer.kind == PathKind::Missing {
-            return Ok(());
-        }
         let (mut git, running) = (FileStatuses::read(&path).await?, queries.running_archives.get(&path));
         let is_adopted = queries.adopted.contains_key(&path);
+        let archive = running.and_then(Option::as_deref);
+        let is_existing = content == SourceContent::ExistingVolume;
+        if is_existing
+            && answer.kind == PathKind::Missing
+            && !self.has_deletions(context, &git, archive).await?
+        {
+            return Ok(());
+        }
         if is_adopted && !git.modified.is_empty() {
             // A delivered file is no data, also if a reset of the index has made it a modified one.
-            let files: Option<Vec<ProjectFile>> =
-                self.ask_cluster(context, running.and_then(Option::as_deref), "").await?;
+            let files: Option<Vec<ProjectFile>> = self.ask_cluster(context, archive, "").await?;
             let is_same = |it: &ProjectFile| {
                 it.git_status.is_some()
                     && std::fs::read(path.join(&it.path))
@@ -146,15 +161,12 @@ impl Archives {
         if let Some(name) = self.replaced_env_file.as_ref().and_then(|file| file.strip_prefix(&path).ok()) {
             tree.remove(&*name.to_string_lossy());
         }
-        if !is_volume {
-            let running = running.and_then(Option::as_deref);
-            if self.check_ignored_files(context, &mut tree, &git, running, answer).await? {
-                answer.archive = running.map(str::to_owned);
-                return Ok(());
-            }
+        if !is_volume && self.check_ignored_files(context, &mut tree, &git, archive, answer).await? {
+            answer.archive = archive.map(str::to_owned);
+            return Ok(());
         }
         if is_volume && tree.len() <= 1 && tree.values().all(Entry::is_directory) {
-            if content == SourceContent::ExistingVolume {
+            if is_existing && !self.has_deletions(context, &git, archive).await? {
                 return Ok(());
             }
             tree = tree::empty();
@@ -183,11 +195,22 @@ impl Archives {
             source.origin =
                 if is_adopted { Some(engine_json::ADOPTED_ORIGIN.to_owned()) } else { self.origin.clone() };
         }
-        let pending = self.pack_smallest(context, &source, running.and_then(Option::as_deref)).await?;
+        let pending = self.pack_smallest(context, &source, archive).await?;
         let name = pending.packed.archive.to_string();
         answer.archive = Some(name.clone());
         self.packed.insert(name, pending);
         Ok(())
+    }
+
+    /// Returns `true` if the checkout has deleted a tracked file of the running archive.
+    async fn has_deletions(
+        &self,
+        context: &Context,
+        git: &FileStatuses,
+        running: Option<&str>,
+    ) -> Result<bool> {
+        let files: Option<Vec<ProjectFile>> = self.ask_cluster(context, running, "").await?;
+        has_deleted_files(git, &files.unwrap_or_default()).await
     }
 
     fn read(
@@ -199,9 +222,7 @@ impl Archives {
         let root = &answer.query.path.clone();
         let is_new = match answer.query.content {
             SourceContent::Empty => return Ok(tree::empty()),
-            SourceContent::ReadOnly | SourceContent::NewVolume if answer.kind == PathKind::Missing => {
-                return Ok(Tree::new());
-            }
+            _ if answer.kind == PathKind::Missing => return Ok(Tree::new()),
             SourceContent::ReadOnly => return Ok(tree::read(root, &self.allowed)?),
             SourceContent::NewVolume => true,
             SourceContent::ExistingVolume => false,
@@ -349,4 +370,35 @@ fn identity(dir: &Path) -> Option<String> {
     let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     let text = format!("{} {} {}", metadata.ino(), created.unwrap_or_default().as_nanos(), dir.display());
     Some(Digest::of(text.as_bytes()).short())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stack::git::tests::checkout;
+
+    #[tokio::test]
+    async fn source_without_files_has_deletions_only_if_git_shows_them() {
+        for (script, status, expected) in [
+            ("save; git rm -q data/a", GitStatus::Tracked, true),
+            ("save; rm data/a", GitStatus::Tracked, true),
+            ("save; rm data/a", GitStatus::Ignored, false),
+            ("save; git update-index --skip-worktree data/a; rm -r data", GitStatus::Tracked, false),
+            ("rm -r data", GitStatus::Tracked, false),
+        ] {
+            let dir = checkout(&format!("mkdir data; touch data/a; {script}"));
+            let git = FileStatuses::read(&dir.path().join("data")).await.unwrap();
+            let file = ProjectFile {
+                path: "a".to_owned(),
+                kind: ProjectFileKind::File,
+                digest: String::new(),
+                size: 0,
+                git_status: Some(status),
+                origin: None,
+                private: None,
+            };
+
+            assert_eq!(has_deleted_files(&git, &[file]).await.unwrap(), expected, "{script}");
+        }
+    }
 }
