@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use flags::syntax::unset::UnsetReferences;
+use flags::syntax::unset::VariableReferences;
 
 use crate::build::BuildMode;
 use crate::host::Boundary;
@@ -47,8 +47,8 @@ pub struct Project {
     warnings: Vec<Problem>,
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
     pub(crate) prefixed_keys: BTreeMap<Location, String>,
-    pub(crate) unset: UnsetReferences,
-    pub(crate) uses: UnsetReferences,
+    pub(crate) unset: VariableReferences,
+    pub(crate) uses: VariableReferences,
     pub(crate) env_files: EnvFiles,
 }
 

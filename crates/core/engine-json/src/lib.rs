@@ -186,7 +186,7 @@ pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, inherited_hostname
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};
 pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;
-pub use unset_variable::{InputFile, InputKind, UnsetEffect, UnsetVariable, VariableFacts};
+pub use unset_variable::{InputFile, InputKind, InputSetting, UnsetEffect, UnsetVariable, VariableFacts};
 pub use update::{PendingUpdate, UpdateConfig, UpdateStatus};
 pub use user::{User, UserCreate, UserCreated, UserRenew, UserUpdate};
 pub use verdict::RequestVerdict;

@@ -26,8 +26,18 @@ pub struct InputFile {
     pub kind: InputKind,
     /// The digest of its content. That of an env file covers only its variables, and a missing one has none of these.
     pub digest: String,
-    /// The services that depend on it, each with a field as in [`UnsetVariable::field`], or with the target of a mount.
-    pub settings: BTreeSet<(String, String)>,
+    /// The settings that depend on it.
+    pub settings: BTreeSet<InputSetting>,
+}
+
+/// A setting of a service that depends on an [`InputFile`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct InputSetting {
+    /// The name of the service in the cluster.
+    pub service: String,
+    /// A field as in [`UnsetVariable::field`], or the target of a mount.
+    pub field: String,
 }
 
 /// How an [`InputFile`] is used.

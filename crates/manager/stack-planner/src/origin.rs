@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use image_reference::Digest;
-use model::{DeploymentRecord, Risk, RiskFinding, StackBuild, StackInput, StackOrigin};
+use model::{DeployedFile, DeploymentRecord, Risk, RiskFinding, StackBuild, StackInput, StackOrigin};
 
 use crate::planner::Planner;
-use crate::services::ServiceChange;
 
 impl Planner<'_> {
     /// Returns the names of the services to remove, and warns of the others that the files do not have.
@@ -92,7 +91,7 @@ impl Planner<'_> {
     /// Returns what the release adds to the record of the stack.
     pub(crate) fn deployment_record(
         &self,
-        changes: &[ServiceChange<'_>],
+        untracked_files: Vec<DeployedFile>,
         notes: Vec<u64>,
         host_files: &BTreeSet<u64>,
     ) -> DeploymentRecord {
@@ -117,7 +116,7 @@ impl Planner<'_> {
             origins: Vec::from_iter(self.origin()),
             builds: builds.collect(),
             inputs: vec![input],
-            untracked_files: self.compare_untracked_files(changes).record,
+            untracked_files,
             removed_variables: self.removed_variables(),
         }
     }

@@ -93,7 +93,8 @@ impl Planner<'_> {
         let files = self.project_files(&mut changes, &removed);
         self.add_running_archives();
         self.finish_specs(&mut changes);
-        let checkout_risks = self.checkout_risks(&changes, &removed);
+        let untracked = self.compare_untracked_files(&changes);
+        let checkout_risks = self.checkout_risks(&changes, &removed, untracked.conflicts);
         self.check_progress()?;
         for spec in control::specs_after_adoption(self.view, self.stack, &self.output.adoptions) {
             // The write of the deployment has the same error.
@@ -150,7 +151,7 @@ impl Planner<'_> {
             abandoned_paths: records.reports.into_values().flat_map(|report| report.abandoned).collect(),
             orphans,
             versioned_secrets: self.versioned_secrets(),
-            record: self.deployment_record(&changes, notes, &files.host_files),
+            record: self.deployment_record(untracked.record, notes, &files.host_files),
         })
     }
 

@@ -28,8 +28,9 @@ impl Planner<'_> {
         &mut self,
         changes: &[ServiceChange<'_>],
         removed: &[String],
+        mut conflicts: BTreeMap<String, Vec<model::RiskFinding>>,
     ) -> Vec<ServiceRisk> {
-        let (mut found, mut conflicts) = (Vec::new(), self.compare_untracked_files(changes).conflicts);
+        let mut found = Vec::new();
         for name in removed {
             found.extend(self.omitted_file_risk(name).map(|finding| (name, finding)));
         }

@@ -61,7 +61,7 @@ impl Planner<'_> {
 }
 
 fn is_changed_by(change: &ServiceChange<'_>, file: &InputFile) -> bool {
-    file.settings.iter().any(|(name, setting)| *name == change.spec.name && changes_setting(change, setting))
+    file.settings.iter().any(|it| it.service == change.spec.name && changes_setting(change, &it.field))
 }
 
 /// Returns `true` if the release with this sequence was cancelled, or a rollback has returned to an earlier one.

@@ -63,7 +63,8 @@ impl Volumes {
         let listing = self.list_for_delivery(name, last, files)?;
         Ok(DeliveryPlan {
             changes: project_archive::compare(last, files, &listing.entries),
-            // The listing does not read the files that a project leaves unchanged.
+            // The listing assumes that files which the project has not changed are as delivered. Only with an empty
+            // project does it check the content of every file, which this answer needs.
             is_as_delivered: files.is_empty() && project_archive::is_as_delivered(last, &listing.entries),
             ..DeliveryPlan::default()
         })

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use engine_json::{InputFile, InputKind, UnsetEffect, UnsetVariable};
+use engine_json::{InputFile, InputKind, InputSetting, UnsetEffect, UnsetVariable};
 
 use super::Namespace;
 use super::unset_variables::of_service;
@@ -35,7 +35,7 @@ pub(super) fn all(
     }
     let mut add = |path: &Path, kind: InputKind, service: &str, field: &str| {
         let file = files.entry(path.to_owned()).or_insert(InputFile { kind, ..InputFile::default() });
-        file.settings.insert((service.to_owned(), field.to_owned()));
+        file.settings.insert(InputSetting { service: service.to_owned(), field: field.to_owned() });
     };
     for (section, kind, field) in SECTIONS {
         for (key, entry) in project.node.get(section).and_then(Node::fields).into_iter().flatten() {
@@ -98,8 +98,9 @@ mod tests {
             let stack = stack(&files).unwrap();
 
             let found = stack.input_files.iter().map(|(path, file)| {
-                assert!(file.settings.iter().all(|(service, _)| service == "s_a"), "{settings}");
-                let fields = file.settings.iter().map(|it| it.1.replace("TaskTemplate.ContainerSpec.", ""));
+                assert!(file.settings.iter().all(|it| it.service == "s_a"), "{settings}");
+                let fields =
+                    file.settings.iter().map(|it| it.field.replace("TaskTemplate.ContainerSpec.", ""));
                 let name = path.strip_prefix("/p").unwrap().display();
                 format!("{:?} {name}: {}", file.kind, Vec::from_iter(fields).join(" "))
             });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use engine_json::{UnsetEffect, UnsetVariable, VariableFacts};
-use flags::syntax::unset::{UnsetReference, UnsetReferences};
+use flags::syntax::unset::{UnsetReference, VariableReferences};
 use model::StackInput;
 
 use super::Namespace;
@@ -72,7 +72,7 @@ pub(super) fn facts(project: &Project, services: &Map, namespace: &Namespace<'_>
 pub(super) fn of_service(
     service: &Node,
     namespace: &Namespace<'_>,
-    unset: &UnsetReferences,
+    unset: &VariableReferences,
 ) -> Vec<(String, BTreeSet<UnsetReference>)> {
     let find = |path: &str| path.split('.').try_fold(service, Node::get);
     let mut found = Vec::new();
@@ -103,7 +103,7 @@ pub(super) fn of_service(
     found
 }
 
-fn collect(node: &Node, unset: &UnsetReferences, references: &mut BTreeSet<UnsetReference>) {
+fn collect(node: &Node, unset: &VariableReferences, references: &mut BTreeSet<UnsetReference>) {
     references.extend(unset.at(&node.at).cloned());
     match &node.value {
         Value::Null | Value::Text(_) => {}

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::syntax::unset::UnsetReferences;
+use crate::syntax::unset::VariableReferences;
 
 /// A position in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,9 +70,9 @@ pub struct Diagnostics {
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
-    pub unset: UnsetReferences,
+    pub unset: VariableReferences,
     /// All references to variables, traced as if none had a value.
-    pub uses: UnsetReferences,
+    pub uses: VariableReferences,
     /// The keys that are written with the prefix of extensions, which is removed for merging.
     pub prefixed_keys: std::collections::BTreeMap<Location, String>,
 }

@@ -19,13 +19,13 @@ pub struct UnsetReference {
 
 /// The references on which values depend, directly or through assignments of env files.
 #[derive(Debug, Clone, Default)]
-pub struct UnsetReferences {
+pub struct VariableReferences {
     by_location: BTreeMap<Location, BTreeSet<UnsetReference>>,
     /// The location and the result of each assignment with such references, by its name.
     assignments: BTreeMap<String, BTreeMap<String, Location>>,
 }
 
-impl UnsetReferences {
+impl VariableReferences {
     /// Records that the value at a location uses a variable. `effect` applies if it has no value.
     pub fn record_use(&mut self, at: &Location, name: &str, value: Option<&str>, effect: UnsetEffect) {
         let found = match value {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use compose::Stack;
-use engine_json::{GitStatus, InputKind, ProjectMount};
+use engine_json::{GitStatus, InputKind, InputSetting, ProjectMount};
 use image_reference::Digest;
 
 use super::git::{self, FileStatuses};
@@ -17,7 +17,8 @@ pub(super) async fn describe(stack: &mut Stack, explicit: &[String]) -> Result<(
         let path = if source.is_dir() { source.join(".env") } else { source.clone() };
         // A larger file is never uploaded.
         if path.metadata().is_ok_and(|it| it.len() <= project_archive::BYTES_MAX) {
-            files.entry(path).or_default().settings.insert((service.clone(), target.clone()));
+            let setting = InputSetting { service: service.clone(), field: target.clone() };
+            files.entry(path).or_default().settings.insert(setting);
         }
     }
     for (path, mut file) in files {

@@ -1,6 +1,6 @@
 //! Deployments from several checkouts, whose untracked files differ.
 
-use engine_json::{InputFile, InputKind, StackRequest, UnsetVariable};
+use engine_json::{InputFile, InputKind, InputSetting, StackRequest, UnsetVariable};
 use model::{Release, ReleaseKind, ReleaseState};
 use serde_json::json;
 use store::Change;
@@ -18,7 +18,7 @@ fn with_file(
     content: &str,
     setting: &str,
 ) -> StackRequest {
-    let settings = [("shop_web".to_owned(), setting.to_owned())].into();
+    let settings = [InputSetting { service: "shop_web".to_owned(), field: setting.to_owned() }].into();
     request.variables.checkout = if checkout == "no-git" { String::new() } else { checkout.to_owned() };
     request
         .variables
