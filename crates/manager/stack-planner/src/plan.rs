@@ -115,13 +115,7 @@ impl Planner<'_> {
         assessment.risks.splice(0..0, checkout_risks);
         let records = self.decide_on_risks(assessment, &changes);
         self.check_progress()?;
-        for change in &mut changes {
-            for (_, risk) in records.acceptances.iter().filter(|(name, _)| *name == change.request.spec.name)
-            {
-                risk.accept_by_flag(&mut change.spec.labels);
-                change.compare();
-            }
-        }
+        store_acceptances(&mut changes, &records.acceptances);
         if !records.acceptances.is_empty() {
             trial = try_services(dry_run, &changes, &order, &facts);
         }
@@ -233,5 +227,15 @@ impl Planner<'_> {
             keeps_replicas: services::keeps_replicas(change.request),
             ..ReleaseStep::put(spec)
         })
+    }
+}
+
+/// Writes the accepted risks to the labels of their services.
+fn store_acceptances(changes: &mut [ServiceChange<'_>], acceptances: &[(String, model::Risk)]) {
+    for change in changes {
+        for (_, risk) in acceptances.iter().filter(|(name, _)| *name == change.request.spec.name) {
+            risk.accept_by_flag(&mut change.spec.labels);
+            change.compare();
+        }
     }
 }

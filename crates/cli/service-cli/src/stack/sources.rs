@@ -39,6 +39,16 @@ pub(super) fn inspect(path: &Path) -> LocalPath {
     }
 }
 
+/// A delivered file is no data, also if a reset of the index has made it a modified one.
+fn forget_delivered(modified: &mut BTreeSet<String>, root: &Path, deployed: &[ProjectFile]) {
+    let is_same = |it: &ProjectFile| {
+        it.git_status.is_some()
+            && std::fs::read(root.join(&it.path))
+                .is_ok_and(|bytes| Digest::of(&bytes).to_string() == it.digest)
+    };
+    modified.retain(|name| !deployed.iter().any(|it| it.path == *name && is_same(it)));
+}
+
 /// The file of a volume for a single file does not count, since its mount needs it.
 async fn has_deleted_files(git: &FileStatuses, deployed: &[ProjectFile]) -> Result<bool> {
     let mut tracked = BTreeSet::new();
@@ -141,18 +151,12 @@ impl Archives {
             return Ok(());
         }
         if is_adopted && !git.modified.is_empty() {
-            // A delivered file is no data, also if a reset of the index has made it a modified one.
             let files: Option<Vec<ProjectFile>> = self.ask_cluster(context, archive, "").await?;
-            let is_same = |it: &ProjectFile| {
-                it.git_status.is_some()
-                    && std::fs::read(path.join(&it.path))
-                        .is_ok_and(|bytes| Digest::of(&bytes).to_string() == it.digest)
-            };
-            git.modified.retain(|name| !files.iter().flatten().any(|it| it.path == *name && is_same(it)));
+            forget_delivered(&mut git.modified, &path, &files.unwrap_or_default());
         }
         let mut tree = self.read(answer, &git, queries)?;
-        if let Some(running) = running {
-            tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
+        if running.is_some() {
+            tree.extend(self.absent_files(context, &git, archive).await?);
         }
         // The originals come last, since they take the remaining room.
         let adopted_at = queries.adopted.get(&path).filter(|_| is_volume);
@@ -171,11 +175,7 @@ impl Archives {
             }
             tree = tree::empty();
         }
-        for (name, entry) in tree.iter().filter(|(name, _)| !originals.contains(*name)) {
-            if matches!(entry, Entry::File { source, .. } if build_cli::is_lfs_pointer(source)) {
-                self.lfs_pointers.insert(path.join(name).components().collect());
-            }
-        }
+        self.find_lfs_pointers(&path, &tree, &originals);
         let (stack, salt) = (self.stack.clone(), queries.salt.clone());
         let is_format_6 = queries.format < FormatVersion::V7.number();
         let mut source = Source { stack, salt, tree, is_format_6, ..Source::default() };
@@ -200,6 +200,14 @@ impl Archives {
         answer.archive = Some(name.clone());
         self.packed.insert(name, pending);
         Ok(())
+    }
+
+    fn find_lfs_pointers(&mut self, path: &Path, tree: &Tree, originals: &BTreeSet<String>) {
+        for (name, entry) in tree.iter().filter(|(name, _)| !originals.contains(*name)) {
+            if matches!(entry, Entry::File { source, .. } if build_cli::is_lfs_pointer(source)) {
+                self.lfs_pointers.insert(path.join(name).components().collect());
+            }
+        }
     }
 
     /// Returns `true` if the checkout has deleted a tracked file of the running archive.
