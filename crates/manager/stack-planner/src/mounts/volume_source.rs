@@ -167,9 +167,7 @@ impl Converter<'_, '_> {
                 Vec::from_iter(paths.extract_if(.., |path| path.starts_with(&source.mount.source)))
             });
             if !own_conflicts.is_empty() {
-                let missing = own_conflicts.iter().copied().chain(chosen.paths_with(FileAction::Skip));
-                let top = self.planner.request.project.dir.as_path();
-                let copied = path_to_copy(own_conflicts[0], missing, &source.mount.source, top);
+                let copied = path_to_copy(&own_conflicts, &source.mount.source);
                 self.add_risk(source, file_conflict(facts, &source.mount, &own_conflicts, copied));
             }
             if !own_databases.is_empty() {
@@ -221,18 +219,13 @@ impl Converter<'_, '_> {
     }
 }
 
-/// Returns the directory that has a conflict and the other `missing` files near it, or else the conflict. That is never all
-/// of the `project`, which has its databases and its repository.
-fn path_to_copy<'a>(
-    conflict: &'a Path,
-    missing: impl Iterator<Item = &'a PathBuf>,
-    mounted: &Path,
-    project: &Path,
-) -> &'a Path {
-    let candidates =
-        Vec::from_iter(conflict.ancestors().take_while(|it| it.starts_with(mounted) && *it != project));
-    let innermost = missing.filter_map(|path| candidates.iter().position(|it| path.starts_with(it)));
-    innermost.max().map_or(conflict, |index| candidates[index])
+/// Returns the directory that has the first conflict and the others near it, or else that conflict. It is never all of the
+/// `mounted` path, whose copy would also overwrite its databases. `conflicts` is not empty.
+fn path_to_copy<'a>(conflicts: &[&'a PathBuf], mounted: &Path) -> &'a Path {
+    let first = conflicts[0].as_path();
+    let candidates = Vec::from_iter(first.ancestors().take_while(|it| *it != mounted));
+    let innermost = conflicts.iter().filter_map(|path| candidates.iter().position(|it| path.starts_with(it)));
+    innermost.max().map_or(first, |index| candidates[index])
 }
 
 /// `paths` is not empty.
@@ -297,17 +290,18 @@ mod tests {
 
     #[test]
     fn remedy_copies_the_directory_in_which_several_files_differ() {
-        for (missing, mounted, expected) in [
+        for (conflicts, mounted, expected) in [
             ("/p/web/dist/index", "/p", "/p/web/dist/index"),
             ("/p/web/dist/index /p/web/dist/js/new /p/cache/a", "/p", "/p/web/dist"),
-            ("/p/web/dist/index /p/web/a", "/p/web/dist", "/p/web/dist/index"),
+            ("/p/data/settings /p/data/uploads/a", "/p/data", "/p/data/settings"),
+            ("/p/settings", "/p/settings", "/p/settings"),
             ("/p/a /p/b", "/p", "/p/a"),
         ] {
-            let paths = Vec::from_iter(missing.split(' ').map(PathBuf::from));
+            let paths = Vec::from_iter(conflicts.split(' ').map(PathBuf::from));
 
-            let copied = path_to_copy(&paths[0], paths.iter(), Path::new(mounted), Path::new("/p"));
+            let copied = path_to_copy(&Vec::from_iter(&paths), Path::new(mounted));
 
-            assert_eq!(copied, Path::new(expected), "{missing}");
+            assert_eq!(copied, Path::new(expected), "{conflicts}");
         }
     }
 }
