@@ -85,6 +85,12 @@ fn conflict(stack: &str, path: &str, kind: InputKind) -> RiskFinding {
     let text = format!(
         "./{path}, which Git does not track, differs from the deployed one, which came from another checkout"
     );
-    let remedy = format!("to keep the deployed values, {action}; accepting replaces them");
+    // A job that writes its own `.env` must not import it: stored variables would hide its later values.
+    let replacement = if kind == ProjectEnvFile {
+        "to replace them, pass `--env-file .env`"
+    } else {
+        "accepting replaces them"
+    };
+    let remedy = format!("to keep the deployed values, {action}; {replacement}");
     RiskFinding::new(Risk::UntrackedFile, text, remedy)
 }
