@@ -27,6 +27,10 @@ impl Planning {
         if plan.adoptions.is_empty() || !plan.missing_builds.is_empty() {
             return Ok(plan);
         }
+        // The next plan would refuse a path outside of the project, but only after the copy.
+        for path in self.request.project.data.keys() {
+            tree::read_except(path, &self.stack.project_mounts.allowed, &mut |_| true)?;
+        }
         let lines: Vec<String> =
             operation::run(context, Route::new(self.path("adopt")), &self.request).await?;
         lines.iter().for_each(|line| context.console.write_error_line(&format::escape::line(line)));
