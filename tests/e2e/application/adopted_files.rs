@@ -27,7 +27,7 @@ pub struct Conflict {
     pub is_certain: bool,
 }
 
-type Contents = BTreeMap<&'static str, String>;
+pub type Contents = BTreeMap<&'static str, String>;
 
 impl AdoptedFiles {
     pub fn new(project: &Project) -> Self {
@@ -77,7 +77,7 @@ pub fn pages(project: &Project) -> BTreeSet<u32> {
 }
 
 /// Returns what decides the content of each file that steps edit in a writable mount. The compose files of a deployment are no data.
-fn writable_files(project: &Project, version: &Version) -> Contents {
+pub fn writable_files(project: &Project, version: &Version) -> Contents {
     let mut files = Contents::new();
     if project.can_write_configuration() {
         files.insert("./conf/site.conf", version.configuration.to_string());

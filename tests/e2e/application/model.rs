@@ -137,7 +137,7 @@ impl Model {
 
     /// Without Git, no orchestrator knows whether another copy of a project has deleted a file, or lacks it as data.
     fn replace_pages(&mut self, former: Version) {
-        if !self.project.has_git && former.origin != self.version.origin {
+        if !self.project.has_git && former.delivered_from != self.version.delivered_from {
             self.possible_data.extend(former.pages().difference(&self.version.pages()));
         }
     }
@@ -188,6 +188,10 @@ impl Model {
     fn deploy(&mut self, before: &Self) {
         self.previous = (self.version.code != before.version.code).then_some(before.version);
         self.version.origin = self.checkout;
+        let files = |it: &Self| (adopted_files::writable_files(&it.project, &it.version), it.version.pages());
+        if files(self) != files(before) {
+            self.version.delivered_from = self.checkout;
+        }
         self.has_lost_build_cache = false;
         self.is_rolled_back &= self.previous.is_none();
         self.replicas = self.project.replicas.unwrap_or(self.replicas);

@@ -88,6 +88,8 @@ pub struct Version {
     pub next_page: u32,
     /// The checkout that has deployed it.
     pub origin: Checkout,
+    /// The checkout that has last changed a writable file. A deployment without such a change delivers nothing.
+    pub delivered_from: Checkout,
     pub database_setting: u32,
     pub cache_setting: u32,
     pub web_name: &'static str,
@@ -148,6 +150,7 @@ impl Project {
     }
 
     pub fn first_version(&self) -> Version {
+        let origin = Checkout { is_on_server: self.begins_on_server, number: 0 };
         Version {
             code: 0,
             configuration: 0,
@@ -155,7 +158,8 @@ impl Project {
             variable: 0,
             first_page: 0,
             next_page: 2,
-            origin: Checkout { is_on_server: self.begins_on_server, number: 0 },
+            origin,
+            delivered_from: origin,
             database_setting: 0,
             cache_setting: 0,
             web_name: "web",
