@@ -307,7 +307,9 @@ fn only_its_checkout_replaces_an_adopted_file_that_a_rollback_can_restore() {
     let host = Host::new();
     let checkout = version(&host, "checkout", "a=1 b=1 js/old=1 large=1 up/old=1");
     let first = adopted_version(&host, "first", "a=1 b=1 js/old=1 up/old=1");
-    let next = adopted_version(&host, "next", "a=2 b=2 js/new=2 large=2 up/local=2");
+    let mut next = adopted_version(&host, "next", "a=2 b=2 js/new=2 large=2 main=2 up/local=2");
+    // With only ignored files at its top, the source would be a build, of which no file may be skipped.
+    next.files.iter_mut().find(|file| file.path == "main").unwrap().git_status = Some(GitStatus::Tracked);
     let of_clone = version(&host, "clone", "a=2 js/old=1 large=2");
     let (volumes, path) = (host.open(), checkout.content.display().to_string());
     volumes.adopt("data", VolumeId::from_bits(7), "shop", &path, &|_| Ok(())).unwrap();
@@ -319,7 +321,7 @@ fn only_its_checkout_replaces_an_adopted_file_that_a_rollback_can_restore() {
     deliver_with(OnConflict::Fail, &volumes, &first, &next).unwrap();
 
     assert!(matches!(refused, Err(Error::FileConflicts { paths, .. }) if paths == ["a", "large"]));
-    assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 large=1 up/old=1 up/photo=9");
+    assert_eq!(contents(&data).join(" "), "a=2 b=9 js/new=2 js/old=1 large=1 main=2 up/old=1 up/photo=9");
 
     // A rollback takes the replacement back, and brings no deleted file.
     fs::remove_file(data.join("up/old")).unwrap();
