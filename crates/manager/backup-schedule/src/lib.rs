@@ -4,6 +4,7 @@
 //!   and each manager to its own [`BackupFiles`], which keep their [`Status`] while the manager does not run.
 //! * A backup in a target exists if its [`Manifest`] does, which is written last, unless [`Tombstones`] name its snapshots.
 //! * Backups that were requested together, by a user or by a schedule, form a *run*. A [`BackupSelector`] chooses among them.
+//! * [`restore_plan`] decides which backups a restore uses for which volumes.
 //!
 //! Repositories belong to the crate `backup-repository`, and the format of the state to `backup`. Nodes read the volumes.
 
@@ -25,6 +26,7 @@ mod records;
 mod removal;
 mod request;
 mod restore;
+pub mod restore_plan;
 mod retention;
 mod run;
 mod selector;

@@ -6,7 +6,10 @@ use node_client::backup::{IMAGE_REPOSITORY, RestoreDump, RestoreVolume, TaskComm
 use node_client::{NodeClient, VolumeClient};
 use store::{BackupGroup, View};
 
-use crate::{Backups, Error, Manifest, SavedMode, SavedVolume, Step, is_damage, record_damage};
+use crate::restore_plan::{RemovedStack, Scope};
+use crate::{
+    BackupSelector, Backups, Error, Manifest, SavedMode, SavedVolume, Step, is_damage, record_damage,
+};
 
 /// The source of restores. Nodes read the data from the target.
 pub struct RestoreSource {
@@ -126,6 +129,26 @@ impl BackupSource for RestoreSource {
     async fn read_state(&self, backup: &str) -> Result<View, control::Error> {
         let (target, manifest) = self.find(backup).await?;
         Ok(self.backups.read_state(&target, &manifest).await?.state)
+    }
+}
+
+impl Backups {
+    /// Reads the newest state that `at` allows and that has the stack of a scope, if that stack is removed.
+    pub async fn find_removed_stack(
+        &self,
+        view: &View,
+        manifests: &[Manifest],
+        scope: &Scope,
+        at: &BackupSelector,
+    ) -> Result<Option<RemovedStack>, Error> {
+        let Scope::Stack(name) = scope else { return Ok(None) };
+        for manifest in RemovedStack::candidates(view, manifests, name, at) {
+            let state = self.read_state(view.backup_target().ok_or(Error::NoTarget)?, manifest).await?.state;
+            if !control::is_stack_removed(&state, name) {
+                return Ok(Some(RemovedStack { name: name.clone(), manifest: manifest.clone(), state }));
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -8,7 +8,8 @@ use tokio_util::io::ReaderStream;
 
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
-use super::volume_restore::Request;
+use super::volume_move::api_error;
+use super::volume_restore::parse_request;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::{ApiError, respond};
@@ -20,12 +21,12 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn read(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let (mut request, view) = (Request::new(name, &query)?, current_view(&app).await?);
-    request.is_alone = true;
-    request.check(&view)?;
+    let view = current_view(&app).await?;
+    let request = parse_request(name, &query, &view)?;
     let (backups, target) = (app.backend.backups()?, configured(&view)?.clone());
-    let manifest = request.choose(&app, &target).await?;
-    let saved = manifest.volumes()[0].clone();
+    let (manifests, unreadable) = backups.list_all(&target).await?;
+    let (manifest, saved) = request.find(&manifests, &unreadable).map_err(api_error)?;
+    let saved = saved.clone();
     let path = path_in_snapshot(&saved, query.text("path"))?;
     let absent = format!(
         "backup {} of {} has no regular file {:?}: give a path within the volume, without that of its mount",

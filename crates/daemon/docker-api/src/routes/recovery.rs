@@ -1,20 +1,17 @@
 //! Routes that restore from a target: first the cluster state, then images and volumes.
 
-mod plan;
-mod removed_stack;
 mod state;
-mod steps;
 
+use backup_schedule::restore_plan::{self, RemovedStack, Scope, Steps};
 use backup_schedule::{BackupSelector, Manifest};
 use control::{AwaitedReplicas, Control, OperationClient, Outcomes, Restored};
 use engine_json::{BackupEntry, OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::{BackupTarget, CutoverStep, RestoreKind, VolumeAction};
 
-use self::plan::Scope;
-use self::steps::Steps;
 use super::backup_target::current_view;
 use super::route_table::Routes;
 use super::volume_move::{client_state, to_progress};
+use super::volume_restore::destination;
 use crate::api_http::operation::{self, OnDisconnect};
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
@@ -32,12 +29,22 @@ async fn preview(app: App, query: Query) -> RouteResult {
     let (backups, view) = (app.backend.backups()?, current_view(&app).await?);
     let (manifests, unreadable) = backups.list_all(&target).await?;
     let at = whole_run(at, &manifests)?;
-    let removed = removed_stack::find(&backups, &view, &manifests, &scope, &at).await?;
+    let removed = backups.find_removed_stack(&view, &manifests, &scope, &at).await?;
     let steps = Steps::plan(&view, (&manifests, &unreadable), (&scope, &at), removed.as_ref());
-    let mut report = RestoreReport::default();
-    let mut entries = steps.describe(&app, &view, &mut report).await;
-    entries.extend(removed.as_ref().map(removed_stack::RemovedStack::describe));
-    plan::groups(&view, &manifests, &scope, &at, &mut report);
+    let mut report = RestoreReport {
+        notes: steps.skipped.clone(),
+        remaining: steps.refused.clone(),
+        ..RestoreReport::default()
+    };
+    let mut entries = Vec::new();
+    for step in &steps.steps {
+        if let VolumeAction::Restore(restore) = &step.action {
+            let node = destination(&app, &view, restore).await;
+            entries.extend(steps.describe(&view, step, node, &mut report));
+        }
+    }
+    entries.extend(removed.as_ref().map(RemovedStack::describe));
+    restore_plan::groups(&view, &manifests, &scope, &at, &mut report);
     let notes = report.notes.into_iter().chain(report.remaining);
     entries.extend(notes.map(|details| BackupEntry { details, ..BackupEntry::default() }));
     Ok(respond::ok(&entries))
@@ -61,12 +68,12 @@ async fn restore(app: App, query: Query) -> RouteResult {
         let at = whole_run(at, &manifests)?;
         let notes = control.replace_lost_nodes().await?;
         let view = control.linearizable_view().await?;
-        let removed = removed_stack::find(&backups, &view, &manifests, &scope, &at).await?;
+        let removed = backups.find_removed_stack(&view, &manifests, &scope, &at).await?;
         let steps = Steps::plan(&view, (&manifests, &unreadable), (&scope, &at), removed.as_ref());
         let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };
         let replicas = execute(&control, steps, client, &mut report).await?;
         // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
-        plan::groups(&control.linearizable_view().await?, &manifests, &scope, &at, &mut report);
+        restore_plan::groups(&control.linearizable_view().await?, &manifests, &scope, &at, &mut report);
         finish(&control, &scope, replicas, client, &mut report).await;
         Ok(report)
     }))

@@ -1,13 +1,14 @@
 //! Restoring volumes from a backup.
 
-mod request;
-
+use backup_schedule::restore_plan::{VolumeRequest, describe_restore};
 use control::{OperationClient, Restored};
-use engine_json::VolumeRevert;
-use model::{CutoverStep, VolumeAction, VolumeRestore};
+use engine_json::{Time, VolumeRevert};
+use model::{CutoverStep, NodeId, VolumeAction, VolumeRestore};
+use node_client::VolumeClient;
+use store::View;
 
-pub(super) use self::request::{Request, describe_restore, to_entry, to_restore};
 use super::backup_target::{configured, current_view};
+use super::recovery::parse_at;
 use super::route_table::Routes;
 use super::volume_move::{api_error, client_state, to_progress};
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
@@ -22,25 +23,48 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/drover/volumes/revert", revert)
 }
 
+pub(super) fn parse_request(name: String, query: &Query, view: &View) -> Result<VolumeRequest, ApiError> {
+    let [from, node, new_name, into] = ["from", "node", "as", "into"].map(|key| query.text(key).to_owned());
+    let (at, is_only) = (parse_at(query.text("at"))?, query.flag("only"));
+    let request = VolumeRequest { name, at, from, node, new_name, into, is_only };
+    request.check(view).map_err(api_error)?;
+    Ok(request)
+}
+
+/// Returns the node that a restore would use now, unless a container there prevents it.
+pub(super) async fn destination(
+    app: &App,
+    view: &View,
+    restore: &VolumeRestore,
+) -> Result<NodeId, control::Error> {
+    let node = control::restore_destination(view, restore, Time::now().into())?;
+    let names = Vec::from_iter(restore.volumes.iter().map(|volume| volume.name.as_str()));
+    control::check_containers(&VolumeClient(app.nodes.clone()), view, &names, node).await?;
+    Ok(node)
+}
+
 async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let (request, view) = (Request::new(name, &query)?, current_view(&app).await?);
-    request.check(&view)?;
-    let manifest = request.choose(&app, configured(&view)?).await?;
-    let restore = request.to_restore(&view, &manifest)?;
-    Ok(respond::ok(&describe_restore(&app, &view, &manifest, &restore).await?))
+    let view = current_view(&app).await?;
+    let request = parse_request(name, &query, &view)?;
+    let (manifests, unreadable) = app.backend.backups()?.list_all(configured(&view)?).await?;
+    let manifest = request.choose(&view, &manifests, &unreadable).map_err(api_error)?;
+    let restore = request.to_restore(&view, &manifest).map_err(api_error)?;
+    let node = destination(&app, &view, &restore).await.map_err(api_error)?;
+    Ok(respond::ok(&describe_restore(&view, &manifest, &restore, node)))
 }
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let (request, view, control) = (Request::new(name, &query)?, current_view(&app).await?, app.control()?);
-    let target = configured(&view)?.clone();
-    request.check(&view)?;
+    let view = current_view(&app).await?;
+    let (request, target) = (parse_request(name, &query, &view)?, configured(&view)?.clone());
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
-        let manifest = &request.choose(&app, &target).await?;
+        let (manifests, unreadable) = app.backend.backups()?.list_all(&target).await?;
+        let view = current_view(&app).await?;
+        let manifest = &request.choose(&view, &manifests, &unreadable).map_err(api_error)?;
         let (id, instant, host) =
             (&manifest.id, manifest.instant.to_fixed_width(), &manifest.volumes()[0].host);
         let source = format!("backup {id} of {instant:.19}Z from node {host}");
         reporter.report(to_progress(CutoverStep::new(&request.name, &format!("reading {source}"))));
-        let restore = request.to_restore(&control.view(), manifest)?;
+        let restore = request.to_restore(&view, manifest).map_err(api_error)?;
         let names = VolumeAction::Restore(restore.clone()).volume_names().join(", ");
         run(&app, restore, &reporter, &names, |node| format!("restored {names} on node {node}: {source}"))
             .await

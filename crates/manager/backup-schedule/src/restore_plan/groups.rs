@@ -1,12 +1,13 @@
-//! Which backups `backup restore` uses for which copies. Pure.
+//! Which backups `backup restore` uses for which copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume, choose};
 use control::PlacedCopy;
 use engine_json::{RestoreReport, Time};
 use model::{BackupSubject, BoundCopy, NodeId, RestoredVolume, VolumeRestore};
 use store::View;
+
+use crate::{BackupSelector, Content, Manifest, SavedMode, SavedVolume, choose};
 
 /// The copies that are restored.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,14 +1,14 @@
 //! The operations of `backup restore`, in their order.
 
-use backup_schedule::{BackupSelector, Manifest, Unreadable};
+use control::Error;
 use engine_json::{BackupEntry, RestoreReport};
-use model::{RestoreKind, VolumeAction, VolumeRestore};
+use model::{NodeId, RestoreKind, VolumeAction, VolumeRestore};
 use store::View;
 
-use super::plan::{self, Scope};
+use super::groups::{self, Scope};
 use super::removed_stack::RemovedStack;
-use crate::request::App;
-use crate::routes::volume_restore::{describe_restore, to_entry, to_restore};
+use super::volume::{describe_restore, to_entry, to_restore};
+use crate::{BackupSelector, Manifest, Unreadable, check_choice};
 
 /// What a restore does, and what it cannot do.
 #[derive(Default)]
@@ -36,22 +36,22 @@ impl Steps {
     ) -> Self {
         let mut plan = Self::default();
         plan.refused
-            .extend(plan::describe_unsaved_stack(view, manifests, scope).filter(|_| removed.is_none()));
+            .extend(groups::describe_unsaved_stack(view, manifests, scope).filter(|_| removed.is_none()));
         let needs_images = view.is_rehearsal() || *scope == Scope::Unavailable;
-        let state = plan::state_manifest(view, manifests).filter(|_| needs_images);
+        let state = groups::state_manifest(view, manifests).filter(|_| needs_images);
         plan.steps.extend(removed.map(|stack| &stack.manifest).or(state).map(Step::images));
         let kind =
             if *scope == Scope::Unavailable { RestoreKind::ReplaceUnavailable } else { RestoreKind::Replace };
-        for group in plan::groups(view, manifests, scope, at, &mut RestoreReport::default()) {
+        for group in groups::groups(view, manifests, scope, at, &mut RestoreReport::default()) {
             let services = removed.map_or(view, |stack| &stack.state);
-            if let Some(service) = plan::retired_dump_service(services, scope, &group) {
+            if let Some(service) = groups::retired_dump_service(services, scope, &group) {
                 let names = group.names();
                 plan.skipped.push(format!(
                     "{names} is not restored: the stack no longer has {service}, which loads its dump"
                 ));
                 continue;
             }
-            let checked = backup_schedule::check_choice(&group.manifest, at, unreadable).map_err(Into::into);
+            let checked = check_choice(&group.manifest, at, unreadable).map_err(Error::from);
             match checked.and_then(|()| to_restore(view, &group.manifest)) {
                 Ok(restore) => {
                     let action = VolumeAction::Restore(VolumeRestore { kind, ..restore });
@@ -87,28 +87,28 @@ impl Steps {
         self.steps.push(Step { notes, ..release(Vec::new()) });
     }
 
-    /// Lists the volumes, and reports those that cannot be restored now.
-    pub async fn describe(&self, app: &App, view: &View, report: &mut RestoreReport) -> Vec<BackupEntry> {
+    /// Lists the volumes of a step, and reports it if it has no destination now.
+    pub fn describe(
+        &self,
+        view: &View,
+        step: &Step,
+        destination: Result<NodeId, Error>,
+        report: &mut RestoreReport,
+    ) -> Vec<BackupEntry> {
+        let (VolumeAction::Restore(restore), Some(manifest)) = (&step.action, &step.manifest) else {
+            return Vec::new();
+        };
+        let error = match destination {
+            Ok(node) => return describe_restore(view, manifest, restore, node),
+            Err(error) => error,
+        };
         let creates_services =
             self.steps.iter().any(|it| matches!(it.action, VolumeAction::RestoreStack { .. }));
-        let mut entries = Vec::new();
-        report.remaining.extend(self.refused.iter().cloned());
-        report.notes.extend(self.skipped.iter().cloned());
-        for step in &self.steps {
-            let (VolumeAction::Restore(restore), Some(manifest)) = (&step.action, &step.manifest) else {
-                continue;
-            };
-            match describe_restore(app, view, manifest, restore).await {
-                Ok(described) => entries.extend(described),
-                Err(error) => {
-                    entries.extend(manifest.volumes().iter().map(|saved| to_entry(manifest, saved)));
-                    // Earlier steps create the services, and give new nodes the labels of lost ones.
-                    let may_change = creates_services || restore.kind == RestoreKind::ReplaceUnavailable;
-                    report.remaining.extend((!may_change).then(|| step.describe_failure(&error.message)));
-                }
-            }
+        // Earlier steps create the services, and give new nodes the labels of lost ones.
+        if !creates_services && restore.kind != RestoreKind::ReplaceUnavailable {
+            report.remaining.push(step.describe_failure(&error.message));
         }
-        entries
+        manifest.volumes().iter().map(|saved| to_entry(manifest, saved)).collect()
     }
 }
 

@@ -2,90 +2,99 @@
 
 use std::path::Path;
 
-use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume};
-use control::find;
-use engine_json::{BackupEntry, Time};
-use model::{BackupTarget, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory};
-use node_client::VolumeClient;
+use control::{Error, ErrorKind, find};
+use engine_json::BackupEntry;
+use model::{NodeId, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory};
 use store::View;
 
-use crate::request::{App, Query};
-use crate::routes::backup_target::current_view;
-use crate::routes::recovery::parse_at;
-use crate::routes::volume_move::api_error;
-use crate::{ApiError, Status};
+use crate::{
+    BackupSelector, Content, Manifest, SavedMode, SavedVolume, Unreadable, check_choice, choose,
+    restore_command,
+};
 
 /// The parameters of a request. Empty texts are absent.
-pub struct Request {
+pub struct VolumeRequest {
     pub name: String,
-    at: BackupSelector,
-    from: String,
+    pub at: BackupSelector,
+    pub from: String,
     pub node: String,
     /// The name of a new volume that gets the content.
     pub new_name: String,
     /// The name of another bound volume that gets the content.
-    into: String,
+    pub into: String,
     /// Whether the user wants the other bound volumes to stay as they are.
-    is_only: bool,
-    /// Whether the volumes that were saved with it are not read.
-    pub is_alone: bool,
+    pub is_only: bool,
 }
 
-impl Request {
-    pub fn new(name: String, query: &Query) -> Result<Self, ApiError> {
-        let [from, node, new_name, into] =
-            ["from", "node", "as", "into"].map(|key| query.text(key).to_owned());
-        if is_host_directory(&new_name) || (!new_name.is_empty() && !into.is_empty()) {
-            return Err(ApiError::bad_request("--as takes the name of a new volume, and excludes --into"));
-        }
-        let is_only = query.flag("only");
-        let is_alone = is_only || !new_name.is_empty() || !into.is_empty();
-        Ok(Self { name, at: parse_at(query.text("at"))?, from, node, new_name, into, is_only, is_alone })
+impl VolumeRequest {
+    /// Returns `true` if the volumes that were saved with it are not read.
+    fn is_alone(&self) -> bool {
+        self.is_only || !self.new_name.is_empty() || !self.into.is_empty()
     }
 
-    /// Refuses a request that may mean several copies.
-    pub fn check(&self, view: &View) -> Result<(), ApiError> {
+    /// Refuses a request that contradicts itself, or that may mean several copies.
+    pub fn check(&self, view: &View) -> Result<(), Error> {
+        if is_host_directory(&self.new_name) || (!self.new_name.is_empty() && !self.into.is_empty()) {
+            let message = "--as takes the name of a new volume, and excludes --into";
+            return Err(Error::new(ErrorKind::Invalid, message));
+        }
         let name = &self.name;
         let has_several =
             view.volume_binding(name).is_some_and(|it| it.copies.len() > 1 || !it.displaced.is_empty());
         if has_several && self.from.is_empty() && !matches!(self.at, BackupSelector::Id(_)) {
             let message =
                 format!("volume {name} has several copies: name the node of the saved one with --from");
-            return Err(ApiError::new(Status::Conflict, message));
+            return Err(Error::new(ErrorKind::FailedPrecondition, message));
         }
         Ok(())
     }
 
-    /// Returns the backup with the volumes that are restored, of which there is at least one.
-    pub async fn choose(&self, app: &App, target: &BackupTarget) -> Result<Manifest, ApiError> {
+    /// Returns the backup that is meant, and the named volume in it.
+    pub fn find<'a>(
+        &self,
+        manifests: &'a [Manifest],
+        unreadable: &[Unreadable],
+    ) -> Result<(&'a Manifest, &'a SavedVolume), Error> {
         let Self { name, at, from, .. } = self;
-        let (manifests, unreadable) = app.backend.backups()?.list_all(target).await?;
         let is_meant = |saved: &SavedVolume| from.is_empty() || saved.host == *from || saved.node == *from;
         let candidates = manifests.iter().filter(|manifest| manifest.volume(name).is_some_and(is_meant));
-        let chosen = backup_schedule::choose(candidates, at).and_then(|it| Some((it, it.volume(name)?)));
+        let chosen = choose(candidates, at).and_then(|it| Some((it, it.volume(name)?)));
         let Some((manifest, named)) = chosen else {
-            let available = describe_available(&manifests, name);
-            return Err(ApiError::not_found(format!("volume {name} has no such backup: {available}")));
+            let available = describe_available(manifests, name);
+            return Err(Error::new(
+                ErrorKind::NotFound,
+                format!("volume {name} has no such backup: {available}"),
+            ));
         };
-        backup_schedule::check_choice(manifest, at, &unreadable)?;
-        let view = current_view(app).await?;
+        check_choice(manifest, at, unreadable)?;
+        Ok((manifest, named))
+    }
+
+    /// Returns the backup with the volumes that are restored, of which there is at least one.
+    pub fn choose(
+        &self,
+        view: &View,
+        manifests: &[Manifest],
+        unreadable: &[Unreadable],
+    ) -> Result<Manifest, Error> {
+        let (name, (manifest, named)) = (&self.name, self.find(manifests, unreadable)?);
         let volumes = if self.is_only
             && let Some(nested) = view.volume_bindings().find(|it| is_inside(&it.name, name))
         {
             let message = format!("{name} contains {}, which returns with it: omit --only", nested.name);
-            return Err(ApiError::new(Status::Conflict, message));
+            return Err(Error::new(ErrorKind::FailedPrecondition, message));
         } else if !self.into.is_empty() {
-            vec![self.redirected(&view, named)?]
-        } else if self.is_alone {
+            vec![self.redirected(view, named)?]
+        } else if self.is_alone() {
             vec![named.clone()]
         } else {
-            present_group(&view, manifest, named)
+            present_group(view, manifest, named)
         };
         Ok(Manifest { content: Content::Volumes(volumes), ..manifest.clone() })
     }
 
     /// Returns the restore of the volumes that [`Self::choose`] has returned.
-    pub fn to_restore(&self, view: &View, manifest: &Manifest) -> Result<VolumeRestore, ApiError> {
+    pub fn to_restore(&self, view: &View, manifest: &Manifest) -> Result<VolumeRestore, Error> {
         let saved = &manifest.volumes()[0];
         if !self.new_name.is_empty() && matches!(saved.mode, SavedMode::Command { .. }) {
             return Err(dump_error(saved, "which only its service can load"));
@@ -96,17 +105,17 @@ impl Request {
             restore.volumes =
                 vec![RestoredVolume { name: self.new_name.clone(), ..RestoredVolume::default() }];
         }
-        if self.is_alone {
+        if self.is_alone() {
             restore.volumes[0].source.clone_from(&self.name);
         }
         Ok(restore)
     }
 
     /// Returns a saved volume as if it were a backup of the volume that gets its content.
-    fn redirected(&self, view: &View, saved: &SavedVolume) -> Result<SavedVolume, ApiError> {
+    fn redirected(&self, view: &View, saved: &SavedVolume) -> Result<SavedVolume, Error> {
         let node = (!self.node.is_empty()).then(|| find::node(view, &self.node)).transpose();
-        let node = node.map_err(api_error)?.map(|node| node.id);
-        let replicas = control::bound_replicas(view, &self.into, node).map_err(api_error)?;
+        let node = node?.map(|node| node.id);
+        let replicas = control::bound_replicas(view, &self.into, node)?;
         let services = || replicas.keys().filter_map(|name| view.service_by_name(name)).map(|it| &it.spec);
         let mut redirected = SavedVolume { name: self.into.clone(), ..saved.clone() };
         // Stacks from one compose file have services with the same last word.
@@ -137,11 +146,9 @@ fn is_inside(path: &str, directory: &str) -> bool {
 }
 
 /// Returns the restore of all volumes of a backup, on a node that is chosen later.
-pub fn to_restore(view: &View, manifest: &Manifest) -> Result<VolumeRestore, ApiError> {
+pub fn to_restore(view: &View, manifest: &Manifest) -> Result<VolumeRestore, Error> {
     for saved in manifest.volumes() {
-        if matches!(saved.mode, SavedMode::Command { .. })
-            && backup_schedule::restore_command(view, saved).is_none()
-        {
+        if matches!(saved.mode, SavedMode::Command { .. }) && restore_command(view, saved).is_none() {
             return Err(dump_error(saved, "which needs a restore_command in the policy of its service"));
         }
     }
@@ -168,11 +175,11 @@ fn to_volume(saved: &SavedVolume) -> RestoredVolume {
     }
 }
 
-fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {
+fn dump_error(saved: &SavedVolume, reason: &str) -> Error {
     let name = &saved.name;
     let message =
         format!("the backup of volume {name} is a dump, {reason}: `drover backup cat {name}` prints it");
-    ApiError::new(Status::Conflict, message)
+    Error::new(ErrorKind::FailedPrecondition, message)
 }
 
 /// Describes the backups that a volume has, for a user who has asked for another one.
@@ -187,18 +194,13 @@ fn describe_available(manifests: &[Manifest], name: &str) -> String {
     }
 }
 
-/// Lists the volumes of a backup with what their restore does, if it is possible.
-pub async fn describe_restore(
-    app: &App,
+/// Lists the volumes of a backup with what their restore on a node does.
+pub fn describe_restore(
     view: &View,
     manifest: &Manifest,
     restore: &VolumeRestore,
-) -> Result<Vec<BackupEntry>, ApiError> {
-    let node = control::restore_destination(view, restore, Time::now().into()).map_err(api_error)?;
-    let names = Vec::from_iter(restore.volumes.iter().map(|volume| volume.name.as_str()));
-    control::check_containers(&VolumeClient(app.nodes.clone()), view, &names, node)
-        .await
-        .map_err(api_error)?;
+    node: NodeId,
+) -> Vec<BackupEntry> {
     let node = view.node(node).map(|node| node.name()).unwrap_or_default();
     let describe = |(saved, volume): (&SavedVolume, &RestoredVolume)| {
         let services = Vec::from_iter(control::restarted_services(view, volume)).join(", ");
@@ -214,7 +216,7 @@ pub async fn describe_restore(
         };
         BackupEntry { details, ..to_entry(manifest, saved) }
     };
-    Ok(manifest.volumes().iter().zip(&restore.volumes).map(describe).collect())
+    manifest.volumes().iter().zip(&restore.volumes).map(describe).collect()
 }
 
 /// Returns the line of a saved volume in the list of a restore.
@@ -232,6 +234,8 @@ pub fn to_entry(manifest: &Manifest, saved: &SavedVolume) -> BackupEntry {
 
 #[cfg(test)]
 mod tests {
+    use engine_json::Time;
+
     use super::*;
 
     #[test]
