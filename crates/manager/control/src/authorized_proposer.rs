@@ -29,7 +29,7 @@ impl AuthorizedProposer {
             let mut changes = decide(view)?;
             self.authorize_changes(view, &changes)?;
             size_limit::check_objects(&changes)?;
-            changes.extend(crate::record_paths(view, &changes));
+            changes.extend(safety::record_paths(view, &changes));
             orchestrator::revision::record(view, &self.author, self.inner.now(), &mut changes);
             changes.extend(release_planner::adjusted_releases(view, &self.author, None, &changes));
             Ok(changes)

@@ -178,7 +178,7 @@ impl Control {
         crate::proxy_subnet::adapt_to_format(view.format(), &mut next.spec.labels);
         crate::proxy_subnet::check_update(&view, &cluster.spec, &next.spec)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
-        self.check_risks_of_sets(&view, &next)?;
+        safety::check_risks_of_sets(&view, &next, &self.accepted_risks)?;
         crate::format::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
         traefik::update_settings(&view, &mut next.spec.labels);
         if let Some(token) = rotate.worker {

@@ -7,11 +7,12 @@ use authorization::Principal;
 use consensus::{Proposer, ReadError, UpdateError};
 use model::{RegistryAuth, Risk, Timestamp};
 use orchestrator::revision::Author;
+use safety::RiskFacts;
 use store::View;
 use tokio::sync::Mutex;
 
+use crate::Error;
 use crate::authorized_proposer::AuthorizedProposer;
-use crate::{Error, RiskFacts};
 
 /// The operations of the Engine API on cluster objects, on one manager.
 #[derive(Clone)]

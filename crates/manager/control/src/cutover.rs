@@ -28,14 +28,14 @@ pub use commands::{MoveRequest, Restored};
 pub use former_copies::revert_request;
 use model::{AttemptPhase, Cutover, CutoverStep, NodeId, TaskId, VolumeAction, VolumeId, VolumeOperation};
 use move_steps::MoveSteps;
-pub(crate) use record::{Records, check_idle, is_gone};
+pub(crate) use record::{Records, is_gone};
 pub use restore_plan::{accompanies, bound_replicas, restarted_services, restore_destination};
 use restore_steps::RestoreSteps;
 pub use start::AwaitedReplicas;
 use store::View;
 use tokio::sync::watch;
 
-use crate::volume_binding::refusal;
+use crate::volume_bind::refusal;
 use crate::volume_operation::Execution;
 use crate::{Error, ErrorKind, NodeVolumes, Transfer};
 
@@ -142,7 +142,7 @@ pub async fn check_containers(
 }
 
 fn in_use_error(view: &View, name: &str, node: NodeId, user: &str, help: &str) -> Error {
-    let (subject, node) = (model::describe_binding(name), crate::volume_binding::node_name(view, node));
+    let (subject, node) = (model::describe_binding(name), safety::node_name(view, node));
     refusal(format!("{subject} is in use on node {node} by {user}: {help}"))
 }
 

@@ -2,9 +2,10 @@
 
 use model::{Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, Secret, ServiceId, ServiceSpec};
 use release_planner::written_services;
+use safety::{RiskFacts, volume_release};
 use store::{Change, Key, View};
 
-use crate::{Control, Error, RiskFacts, find, network, node, node_drain, volume_release};
+use crate::{Control, Error, find, network, node, node_drain};
 
 /// A copy of the cluster state to which operations are applied with all their checks, without proposing them.
 #[derive(Clone)]
@@ -104,7 +105,7 @@ impl DryRun {
     fn apply(&mut self, changes: impl IntoIterator<Item = Change>) -> Result<(), Error> {
         let mut changes = Vec::from_iter(changes);
         self.control.proposer.authorize_changes(&self.view, &changes)?;
-        changes.extend(crate::record_paths(&self.view, &changes));
+        changes.extend(safety::record_paths(&self.view, &changes));
         Ok(self.view.apply(self.view.index() + 1, (self.control.clock)(), changes)?)
     }
 }

@@ -58,6 +58,17 @@ impl From<Invalid> for Error {
     }
 }
 
+impl From<safety::Error> for Error {
+    fn from(error: safety::Error) -> Self {
+        let kind = match error {
+            safety::Error::Invalid(_) => ErrorKind::Invalid,
+            safety::Error::NoSuchVolume(_) => ErrorKind::NotFound,
+            safety::Error::Refused(_) => ErrorKind::FailedPrecondition,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
 impl From<authorization::Denied> for Error {
     fn from(denied: authorization::Denied) -> Self {
         Self::new(ErrorKind::PermissionDenied, denied.to_string())

@@ -13,8 +13,6 @@
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
 //! * [`CertificateSources`] says which certificate each host needs.
-//! * [`volume_copies`] lists the volumes of all nodes.
-//! * [`risks`] returns the named risks of a spec, and [`notes`] its effects that are never refused.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
@@ -63,7 +61,7 @@ mod release;
 mod request_check;
 mod reserved_ports;
 mod restore;
-mod risk;
+mod risk_acceptance;
 mod rollback;
 mod route_auth;
 mod route_problem;
@@ -71,12 +69,10 @@ mod route_references;
 mod route_status;
 mod routes;
 mod scaling;
-mod schedule_spec;
 mod secret;
 mod service;
 mod size_limit;
 mod spec_change;
-mod stack_record;
 mod stack_restore;
 mod stack_variables;
 mod stack_writes;
@@ -87,13 +83,9 @@ mod upgrade_lock;
 mod used_images;
 mod user;
 mod version_check;
-mod volume_binding;
-mod volume_copy;
-mod volume_name;
+mod volume_bind;
 mod volume_nodes;
 mod volume_operation;
-mod volume_options;
-mod volume_release;
 mod volume_reservation;
 mod waiting_edit;
 
@@ -129,22 +121,15 @@ pub use registry_login::Grants;
 pub use release::{ReleaseRequest, find_release};
 pub use release_planner::{RunningJobs, blocking_job, release_remedy, release_wait_reason};
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
-pub use risk::{
-    OpenRisk, RiskFacts, TriedWrite, UnpushedBuild, assess, created_services, deployment_report,
-    exposure_warnings, former_server, is_second_writer, notes, planned_risks, removal_risks, restore_command,
-    risk_warnings, risks,
-};
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
 pub use service::spec_warnings;
 pub use spec_change::scale_down_warning;
-pub use stack_record::{abandon_paths, record_paths, stack_record};
 pub use stack_restore::{is_stack_removed, missing_data_error};
 pub use stack_writes::{StackWrites, WriteProgress};
 pub use user::{NewUserCredentials, UserRenewal};
-pub use volume_binding::BindRequest;
-pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
+pub use volume_bind::BindRequest;
 pub use volume_nodes::{
     CopyRemoval, CopyStatus, CopyTransfer, NodeVolumes, Transfer, TransferRound, VolumeContainer,
 };

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use consensus::Member;
 use model::{Availability, DrainMode, Node, NodeId, NodeSpec, NodeState, Role, Version};
+use safety::volume_release;
 use store::{Change, Key, Object, View};
 
-use crate::{Control, Error, error::ErrorKind, find, version_check, volume_release};
+use crate::{Control, Error, error::ErrorKind, find, version_check};
 
 impl Control {
     /// Replaces the spec of a node, based on the version that the user has read.

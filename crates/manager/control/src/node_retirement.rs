@@ -8,13 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine_json::{RetirementPlan, VolumeMove};
 use model::{DrainMode, Node, NodeId, NodeState, NodeVolume, Role, Timestamp};
 use orchestrator::Copies;
+use safety::{VolumeCopy, VolumeCopyStatus, volume_copies, volume_release};
 use store::{Change, View};
 
 use crate::cutover::group::Group;
-use crate::{
-    Control, Error, PlacedCopy, VolumeCopy, VolumeCopyStatus, find, node, node_drain, volume_copies,
-    volume_release,
-};
+use crate::{Control, Error, PlacedCopy, find, node, node_drain};
 
 /// The plan for a node, without the effects of its drain.
 pub struct Retirement {

@@ -7,10 +7,11 @@ use model::{
     Availability, BoundCopy, CopyState, KeptImage, Mode, Node, NodeId, NodeState, Replicas, RestartCondition,
     Service, VolumeBinding,
 };
+use safety::volume_release;
 use store::{Change, View};
 
 use crate::cutover::group::Group;
-use crate::{Control, Error, volume_release};
+use crate::{Control, Error};
 
 /// A bound copy, with its place.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,10 +7,10 @@ use std::time::Duration;
 use model::{Certificate, CertificateId, Protocol, Service, Timestamp};
 use route::{Host, Route, Scheme};
 use route_resolution::{Resolution, auth_problem, has_running_task};
+use safety::unprotected_share;
 use store::View;
 
 use crate::certificate_source::WITHHELD;
-use crate::risk::unprotected_share;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::{CertificateFault, CertificateSource, CertificateSources, RouteFault, RouteProblem, traefik};
 

@@ -12,7 +12,6 @@ use store::{Change, Key, View};
 
 use crate::{
     Control, Error, error::ErrorKind, find, network_references, scaling, secret, unsupported, version_check,
-    volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -22,10 +21,10 @@ const REPLICAS_MAX: u64 = 1_000_000;
 /// Returns the warnings about a spec that is about to be stored, without its risks.
 pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     [
-        crate::risk::route_warnings(view, spec),
+        safety::route_warnings(view, spec),
         crate::route_references::warnings(view, spec),
         scaling::warnings(view, spec),
-        crate::schedule_spec::warnings(view, spec),
+        safety::schedule_spec::warnings(view, spec),
         crate::host_ips::warnings(view, spec),
         Vec::from_iter(crate::rebalance::warning(view, spec)),
     ]
@@ -86,7 +85,7 @@ impl Control {
                 .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
                 .and_then(|()| crate::format::check_service(view, &spec, Some(&service.spec)))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
-                .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
+                .and_then(|()| Ok(safety::check_volume_options(view, &spec, Some(&service.spec))?));
             is_possible.map_err(|error| {
                 let name = &service.spec.name;
                 Error::new(
@@ -94,7 +93,13 @@ impl Control {
                     format!("service {name} cannot go back to its previous spec: {error}"),
                 )
             })?;
-            let service = self.check_rollback_risks(view, service, &mut spec)?;
+            let service = safety::check_rollback_risks(
+                view,
+                service,
+                &mut spec,
+                &self.risk_facts,
+                &self.accepted_risks,
+            )?;
             Ok(self.roll_back_spec(view, &service, &spec, Some(spec_version)))
         });
         result.await.map(|_| ())
@@ -108,7 +113,7 @@ impl Control {
                 let changes = vec![Change::Delete(Key::Service(service.id), service.meta.version)];
                 // A missing permission takes precedence over a refused risk.
                 self.proposer.authorize_changes(view, &changes)?;
-                self.check_risks_of_removal(view, name)?;
+                safety::check_risks_of_removal(view, &service.spec.name, &self.accepted_risks)?;
                 Ok::<_, Error>(changes)
             })
             .await
@@ -140,8 +145,8 @@ impl Control {
             return Err(name_conflict(&spec.name));
         }
         self.check_routes(view, &spec, None)?;
-        volume_options::check(view, &spec, None)?;
-        let recorded_risks = self.check_risks(view, &mut spec)?;
+        safety::check_volume_options(view, &spec, None)?;
+        let recorded_risks = safety::check_risks(view, &mut spec, &self.risk_facts, &self.accepted_risks)?;
         let mut service = Service { recorded_risks, ..new_service(view, id, spec) };
         if let Some(wait) = self.client_wait(view, &service, &service.spec) {
             service.revisions.wait = Some(wait);
@@ -166,7 +171,10 @@ impl Control {
         let mut spec = self.check_update(view, service, read_version, spec)?;
         crate::target_ports::check(view, service, &spec)?;
         let accepts_once = !model::Risk::accepted_once_in(&spec.labels).is_empty();
-        let service = Service { recorded_risks: self.check_risks(view, &mut spec)?, ..service.clone() };
+        let service = Service {
+            recorded_risks: safety::check_risks(view, &mut spec, &self.risk_facts, &self.accepted_risks)?,
+            ..service.clone()
+        };
         if accepts_once && *service.requested_spec() == spec {
             let unchanged = TunedSpecs { running: &service.spec, requested: &spec };
             return Ok(vec![Change::Put(
@@ -185,7 +193,8 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut spec = self.check_update(view, service, read_version, spec)?;
-        let service = &self.check_rollback_risks(view, service, &mut spec)?;
+        let service =
+            &safety::check_rollback_risks(view, service, &mut spec, &self.risk_facts, &self.accepted_risks)?;
         let mut stored = service.stored_specs().zip(service.stored_versions());
         let version = stored.find(|(stored, _)| stored.has_same_tasks(&spec)).map(|(_, version)| version);
         Ok(self.roll_back_spec(view, service, &spec, version))
@@ -215,7 +224,7 @@ impl Control {
             ));
         }
         self.check_routes(view, &spec, Some(service))?;
-        volume_options::check(view, &spec, Some(&service.spec))?;
+        safety::check_volume_options(view, &spec, Some(&service.spec))?;
         Ok(spec)
     }
 
@@ -305,7 +314,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
-    crate::schedule_spec::admit(view, &mut spec, previous)?;
+    safety::schedule_spec::admit(view, &mut spec, previous)?;
     crate::format::fill_update_configs(view, &mut spec);
     spec.endpoint.route_format = route_resolution::label_format(view, &spec, previous);
     spec.validate()?;

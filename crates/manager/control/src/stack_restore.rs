@@ -13,7 +13,7 @@ use model::{
 };
 use store::{Change, Key, View};
 
-use crate::volume_binding::refusal;
+use crate::volume_bind::refusal;
 use crate::{Control, Error, ReleaseRequest};
 
 /// The time for which a restore waits for the services, as it does for the replicas of a volume.

@@ -1,9 +1,10 @@
 //! Binding replicas to a copy before their services exist, as an import does.
 
 use model::{CopyState, NodeId, Replicas, VolumeBinding, VolumeId};
+use safety::{check_unused, node_name};
 use store::{Change, View};
 
-use crate::volume_binding::{check_unused, node_name, refusal};
+use crate::volume_bind::refusal;
 use crate::{Control, Error, ErrorKind, NodeVolumes, find};
 
 impl Control {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use control::RiskFacts;
 use model::{Mode, RevisionId, RevisionState, Risk, Service};
 use problem::{Command, Detected, Kind};
+use safety::RiskFacts;
 use store::View;
 
 use crate::rollback;
@@ -59,7 +59,7 @@ fn dry_run(view: &View, service: &Service, command: &Command) -> Option<String> 
         Command::Scale { replicas, .. } => {
             let scaled = model::ServiceSpec { mode: Mode::Replicated { replicas }, ..service.spec.clone() };
             let risk =
-                control::risks(view, &scaled, &RiskFacts::default()).into_iter().find(|it| it.is_new)?;
+                safety::risks(view, &scaled, &RiskFacts::default()).into_iter().find(|it| it.is_new)?;
             Some(format!("with {replicas} replicas, {}", risk.finding.text))
         }
         // The others leave its spec as it is, and only let its tasks start.

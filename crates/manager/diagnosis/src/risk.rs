@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use control::{OpenRisk, RiskFacts};
 use model::{Service, Timestamp, Version};
 use problem::{Detected, Kind, Object, Remedy, Severity};
+use safety::{OpenRisk, RiskFacts};
 use store::View;
 
 /// The time for which a result is reused while no spec changes, since some rules compare all pairs of services.
@@ -33,7 +33,7 @@ impl Risks {
 
 fn of_service(view: &View, service: &Service) -> Vec<Detected> {
     let facts = RiskFacts { is_diagnosis: true, ..RiskFacts::default() };
-    let risks = control::risks(view, service.requested_spec(), &facts);
+    let risks = safety::risks(view, service.requested_spec(), &facts);
     risks
         .chunk_by(|a, b| a.finding.risk == b.finding.risk)
         .filter_map(|group| detected(service, group))

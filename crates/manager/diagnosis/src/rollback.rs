@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use control::RiskFacts;
 use model::{
     ContainerSpec, Labels, Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, Service,
     ServiceSpec, Timestamp, Verdict, VerdictState,
 };
 use problem::{Command, Detected, Kind, Object, Problem, Remedy, Severity, milliseconds, name_some};
+use safety::RiskFacts;
 use store::View;
 
 use crate::change;
@@ -165,10 +165,10 @@ pub(crate) fn risk(view: &View, service: &Service, previous: &ServiceSpec) -> Op
         return Some("the previous version runs on the data that the new one has written".to_owned());
     }
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
-    if let Some(open) = control::risks(view, previous, &facts).first() {
+    if let Some(open) = safety::risks(view, previous, &facts).first() {
         return Some(format!("the rollback has the risk {}", open.finding.risk));
     }
-    let mut notes = control::notes(view, previous, &facts).into_iter();
+    let mut notes = safety::notes(view, previous, &facts).into_iter();
     if let Some(note) = notes.find(|note| note.is_new) {
         return Some(note.finding.text);
     }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::TriedWrite;
 use model::StackInput;
+use safety::TriedWrite;
 
 use crate::origin::digest;
 use crate::planner::Planner;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use control::{DryRun, RiskFacts, TriedWrite};
+use control::DryRun;
 use engine_json::{ObjectKind, PlanAction, PlanStep, RegistryAuth, ReportedRisks, StackPlan, StackRequest};
 use model::{CopyState, DeploymentRecord, NetworkSpec, ReleaseState, ReleaseStep, Secret, VolumeBinding};
+use safety::{RiskFacts, TriedWrite};
 use store::{Change, View};
 
 use crate::mounts::ProjectFiles;
@@ -219,10 +220,7 @@ impl Planner<'_> {
         let has_auth = !auth.is_empty() && RegistryAuth::from_header(auth).is_ok();
         let found = reports.get(&change.spec.name).into_iter().flat_map(|report| report.found.clone());
         Some(ReleaseStep {
-            risks: control::planned_risks(
-                &spec,
-                found.filter_map(|it| model::RiskFinding::try_from(it).ok()),
-            ),
+            risks: safety::planned_risks(&spec, found.filter_map(|it| model::RiskFinding::try_from(it).ok())),
             registry_auth: has_auth.then(|| model::RegistryAuth(auth.clone())),
             keeps_replicas: services::keeps_replicas(change.request),
             ..ReleaseStep::put(spec)

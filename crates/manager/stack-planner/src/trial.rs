@@ -1,9 +1,10 @@
 //! The dry run of a deployment, which finds conflicts with the cluster before anything is written.
 
-use control::{DryRun, Error, RiskFacts, TriedWrite};
+use control::{DryRun, Error};
 use engine_json::ObjectKind;
 use model::{NetworkSpec, Secret, ServiceSpec};
 use release_planner::order_by_dry_run;
+use safety::{RiskFacts, TriedWrite};
 use store::View;
 
 use crate::compose_keys::replace_flags;

@@ -19,14 +19,14 @@ impl Planner<'_> {
         trial: &mut Trial,
         changes: &mut [ServiceChange<'_>],
     ) -> RiskAssessment {
-        let mut assessment = control::assess(initial, removed, &trial.writes, &trial.view);
+        let mut assessment = safety::assess(initial, removed, &trial.writes, &trial.view);
         let abandons_data = |risk: &ServiceRisk| risk.name == Risk::AbandonedData.as_str();
         if !assessment.risks.iter().any(|risk| risk.is_new && abandons_data(risk)) {
             return assessment;
         }
         let volumes = self.unwritten_volumes();
         trial.writes.iter_mut().for_each(|write| mark_as_empty(&mut write.before, &volumes));
-        let remaining = control::assess(initial, removed, &trial.writes, &trial.view).risks;
+        let remaining = safety::assess(initial, removed, &trial.writes, &trial.view).risks;
         for change in changes {
             let is_own = |risk: &ServiceRisk| abandons_data(risk) && risk.service == change.spec.name;
             if assessment.risks.iter().any(is_own) && !remaining.iter().any(is_own) {
@@ -40,7 +40,7 @@ impl Planner<'_> {
 
     /// A copy whose node does not answer may have data.
     fn unwritten_volumes(&mut self) -> BTreeSet<String> {
-        let (paths, mut volumes) = (control::stack_record(self.view, self.stack).paths, BTreeSet::new());
+        let (paths, mut volumes) = (safety::stack_record(self.view, self.stack).paths, BTreeSet::new());
         let of_project = paths.iter().filter(|path| !path.is_abandoned && !path.source.is_empty());
         for volume in of_project.filter_map(model::WrittenPath::volume) {
             let Some(plans) = self.observed.deliveries.get(volume) else {

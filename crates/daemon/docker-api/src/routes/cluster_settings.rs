@@ -123,5 +123,5 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
 fn warnings(before: &View, next: Cluster) -> Vec<String> {
     let mut draft = store::Draft::new(before.clone());
     draft.put(next);
-    control::exposure_warnings(before, draft.view())
+    safety::exposure_warnings(before, draft.view())
 }

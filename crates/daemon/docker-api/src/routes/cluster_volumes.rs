@@ -15,16 +15,14 @@ pub(super) fn routes() -> Routes {
 async fn list(app: App, query: Query) -> RouteResult {
     let names = NamePatterns::regexes(&query.filters(&["name"])?, "name")?;
     let view = app.control()?.linearizable_view().await?;
-    let copies = control::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));
+    let copies = safety::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));
     let duplicates = diagnosis::duplicate_volumes(&view).into_iter();
     let warnings =
         duplicates.filter(|volume| names.is_match(&volume.name)).map(|volume| volume.warning()).collect();
     Ok(respond::ok(&VolumeCopyList { volumes: copies.map(copy_json).collect(), warnings }))
 }
 
-fn copy_json(
-    control::VolumeCopy { name, id, node, status, replicas }: control::VolumeCopy<'_>,
-) -> VolumeCopy {
+fn copy_json(safety::VolumeCopy { name, id, node, status, replicas }: safety::VolumeCopy<'_>) -> VolumeCopy {
     VolumeCopy {
         name: name.to_owned(),
         id: id.map(|id| id.to_string()).unwrap_or_default(),

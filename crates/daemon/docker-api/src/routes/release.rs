@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use axum::extract::Path;
-use control::{Control, ReleaseRequest, RiskFacts, RunningJobs};
+use control::{Control, ReleaseRequest, RunningJobs};
 use engine_json as json;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
 use model::{ReleaseFailureAction, ReleaseId, ReleaseStep};
+use safety::RiskFacts;
 use store::View;
 
 use super::revision::RecordingControl;
@@ -204,7 +205,7 @@ async fn spec_warnings(
 ) -> Result<StepWarnings, ApiError> {
     // The release reports refusals.
     let mut trial = control.dry_run().await?;
-    let created = control::created_services(trial.view(), prepared.iter().filter_map(|it| it.step.spec()));
+    let created = safety::created_services(trial.view(), prepared.iter().filter_map(|it| it.step.spec()));
     for name in removed {
         let _ = trial.remove_service(name);
     }
@@ -212,7 +213,7 @@ async fn spec_warnings(
     for (spec, facts) in prepared.iter().filter_map(|it| it.step.spec().zip(it.facts.as_ref())) {
         let facts = &RiskFacts { created: created.clone(), ..facts.clone() };
         let found =
-            [risk::spec_warnings(trial.view(), spec), control::risk_warnings(trial.view(), spec, facts)];
+            [risk::spec_warnings(trial.view(), spec), safety::risk_warnings(trial.view(), spec, facts)];
         warnings.insert(spec.name.clone(), found.concat());
         let _ = trial.put_service(spec.clone());
     }

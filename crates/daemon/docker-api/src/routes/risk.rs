@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use control::{RiskFacts, TriedWrite};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
 use model::{RiskFinding, ServiceSpec};
+use safety::{RiskFacts, TriedWrite};
 use store::View;
 
 use super::{dry_run_pool, network, service, service_image};
@@ -36,7 +36,7 @@ pub(super) fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
 
 /// Returns the warnings about a spec, and then the risks that the cluster state shows.
 pub(super) fn all_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
-    [spec_warnings(view, spec), control::risk_warnings(view, spec, &RiskFacts::default())].concat()
+    [spec_warnings(view, spec), safety::risk_warnings(view, spec, &RiskFacts::default())].concat()
 }
 
 /// Returns the warnings and risks of a return to an earlier spec.
@@ -48,7 +48,7 @@ pub(super) fn rollback_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> 
             "the restored version of {name} has the verdict worse ({counts}): `drover service history {name}` lists others"
         )
     });
-    [spec_warnings(view, spec), Vec::from_iter(worse), control::risk_warnings(view, spec, &facts)].concat()
+    [spec_warnings(view, spec), Vec::from_iter(worse), safety::risk_warnings(view, spec, &facts)].concat()
 }
 
 /// Returns the risks of each service after the changes before it. Refusals are left to the forecast and the writes.
@@ -85,9 +85,10 @@ pub(super) async fn assess(
         });
     }
     let writes: Vec<_> = stream::iter(tried).buffered(CONCURRENT_LOOKUPS).collect().await;
-    let removed = request.removed;
+    let removed = request.removed.iter().filter_map(|name| control::find::service(&initial, name).ok());
+    let removed: Vec<String> = removed.map(|service| service.spec.name.clone()).collect();
     let assessment =
-        dry_run_pool::validate(move |_| control::assess(&initial, &removed, &writes, trial.view()));
+        dry_run_pool::validate(move |_| safety::assess(&initial, &removed, &writes, trial.view()));
     Ok(respond::ok(&assessment.await?))
 }
 

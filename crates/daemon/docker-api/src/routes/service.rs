@@ -152,7 +152,7 @@ async fn create(
     let mut warnings = super::risk::spec_warnings(&control.view(), &spec);
     let view = control.view();
     let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
-    warnings.extend(control::risk_warnings(&view, &spec, &facts));
+    warnings.extend(safety::risk_warnings(&view, &spec, &facts));
     warnings.extend(super::docker_volumes::warnings(&app, &view, &spec).await);
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
@@ -203,7 +203,7 @@ async fn update(
                     .extend(service_image::pin(&app, &view, service, &mut spec, credentials.clone()).await);
             }
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
-            warnings.extend(control::risk_warnings(&view, &accepting(&spec, &accepted), &facts));
+            warnings.extend(safety::risk_warnings(&view, &accepting(&spec, &accepted), &facts));
             warnings.extend(super::docker_volumes::warnings(&app, &view, &spec).await);
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
             if control.is_deployment() {

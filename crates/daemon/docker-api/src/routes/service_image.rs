@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
-use control::UnpushedBuild;
 use engine_json::RegistryAuth;
 use image_reference::{Digest, Reference, without_digest};
 use model::{ImageTag, Service, ServiceSpec, TagTarget};
+use safety::UnpushedBuild;
 use store::View;
 
 use super::registry_login::{IMAGE_CONFIG, distribution};

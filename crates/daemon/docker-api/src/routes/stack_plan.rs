@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use control::{BindRequest, OperationClient, TriedWrite};
+use control::{BindRequest, OperationClient};
 use engine_json::{self as json, ClientQueries, PlanAction, StackDeployment, StackPlan, StackRequest};
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use image_reference::ProjectArchive;
 use model::Risk;
+use safety::TriedWrite;
 use stack_planner::{ArchiveStatus, CommitError, NodeQueries, Observations, Outcome, Plan, plan_stack};
 
 use super::revision::RecordingControl;
@@ -223,7 +224,7 @@ async fn add_notes_on_builds(app: &App, plan: &mut Plan) {
     let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
     for (write, facts) in plan.writes.iter().zip(found).filter(|(_, facts)| !facts.unpushed_builds.is_empty())
     {
-        let notes = control::notes(&write.before, &write.spec, &facts).into_iter().map(|note| note.finding);
+        let notes = safety::notes(&write.before, &write.spec, &facts).into_iter().map(|note| note.finding);
         let notes = notes.filter(|note| note.risk == Risk::OutdatedImage);
         plan.output.notes.splice(0..0, notes.map(|note| note.note(&write.spec.name)));
     }
@@ -253,7 +254,7 @@ async fn add_forecast(app: &App, plan: &mut Plan, request: &StackRequest) -> Res
         if let Some(write) = plan.writes.iter().find(|write| write.spec.name == step.name) {
             step.warnings = warnings.remove(&step.name).unwrap_or_default();
             step.warnings.extend(json::ServiceSpec::from(&write.spec).label_warnings());
-            step.notes = control::risk_warnings(&write.before, &write.spec, &control::RiskFacts::default());
+            step.notes = safety::risk_warnings(&write.before, &write.spec, &safety::RiskFacts::default());
         }
         let Some(result) = results.iter().find(|result| result.name == step.name).cloned() else { continue };
         let json::DryRunResult { name: _, nodes, waiting, warnings, placement_unknown } = result;

@@ -6,7 +6,7 @@ use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "pure core",
-    description: "model, store, timing, orchestrator, allocator, scheduler, encryption, authorization, release-planner and diagnosis do no I/O: \
+    description: "model, store, timing, orchestrator, allocator, scheduler, encryption, authorization, release-planner, safety and diagnosis do no I/O: \
            no runtime, no clock, no randomness, no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
     check,
 };
@@ -22,6 +22,7 @@ pub const CRATES: &[&str] = &[
     "encryption",
     "authorization",
     "release-planner",
+    "safety",
 ];
 /// Pure crates whose input has the types of crates with I/O, so that only their own code is checked.
 const WITH_ANY_DEPENDENCY: &[&str] = &["diagnosis"];
@@ -38,6 +39,8 @@ const LIBRARIES: &[&str] = &[
     "route",
     "route-resolution",
     "format",
+    "engine-json",
+    "problem",
     "croner",
     "jiff",
     "hex",

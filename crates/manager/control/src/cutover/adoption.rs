@@ -13,10 +13,10 @@ use engine_json::PlannedAdoption;
 use model::{
     Adoption, NodeId, RestoredVolume, ServiceSpec, Timestamp, VolumeAction, VolumeBinding, VolumeRestore,
 };
+use safety::{node_name, task_name};
 use store::{Change, Object, View};
 
 use super::in_use_error;
-use crate::volume_binding::{node_name, task_name};
 use crate::{Control, Error, OperationClient};
 
 impl Control {

@@ -1,10 +1,10 @@
 //! `volume move`, `volume restore` and `volume revert`: each submits an operation, and waits for it and for its replicas.
 
 use model::{VolumeAction, VolumeOperation, VolumeRestore};
+use safety::node_name;
 use store::View;
 
 use super::{AwaitedReplicas, move_plan};
-use crate::volume_binding::node_name;
 use crate::{Control, Error, OperationClient, find};
 
 /// The arguments of [`Control::move_volume`]. Nodes are given by name or id.

@@ -7,10 +7,11 @@ use model::{
     is_host_directory, parse_standby_name, standby_name,
 };
 use problem::command_line;
+use safety::node_name;
 use store::View;
 
 use super::{bound_replicas, random_id};
-use crate::volume_binding::{node_name, refusal};
+use crate::volume_bind::refusal;
 use crate::{Error, find};
 
 /// Returns the request that activates former copies of a node. A copy has a standby name, or still that of its volume.

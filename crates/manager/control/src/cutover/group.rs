@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{NodeId, Replicas, Service, TaskTemplate, TaskTemplateId, Timestamp};
+use safety::node_name;
 use store::View;
-
-use crate::volume_binding::node_name;
 
 /// The bound copies and host directories of a node that share replicas, transitively.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -8,11 +8,12 @@ use std::time::Duration;
 use model::{
     CopyState, CutoverAttempt, Node, NodeId, ReplacedCopy, Task, Timestamp, VolumeContent, VolumeId,
 };
+use safety::{node_name, replicas, task_name, tasks_using};
 use store::{Change, Key, View};
 
 use super::group::Group;
 use super::record::{self, Records};
-use crate::volume_binding::{find_owner, node_name, refusal, replicas, task_name, tasks_using};
+use crate::volume_bind::{find_owner, refusal};
 use crate::{Error, ErrorKind, Transfer, VolumeContainer};
 
 /// The time for which stopping tasks are waited for, in addition to their drain timeouts and grace periods.
@@ -65,7 +66,7 @@ pub(super) fn find_source(view: &View, name: &str, from: &str, target: NodeId) -
 
 pub(super) fn plan(view: &View, name: &str, route: Transfer, now: Timestamp) -> Result<MovePlan, Error> {
     let Transfer { source, target } = route;
-    record::check_idle(view, name)?;
+    safety::check_idle(view, name)?;
     let (group, arrived) = (Group::of(view, name, source), Group::of(view, name, target).names);
     let is_obsolete = view.volume_binding(name).is_some_and(|binding| binding.obsolete.contains_key(&source));
     let is_absent = view.node(source).is_some_and(|node| node.volume(name).is_none());

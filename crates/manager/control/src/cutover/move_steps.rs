@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use model::{AttemptPhase, CutoverAttempt, CutoverStep, NodeId, ReplacedCopy, VolumeId};
+use safety::node_name;
 use store::View;
 use tokio::time::Instant;
 
 use super::move_plan::{self, MovePlan, Users, lost_error};
 use super::record::{Records, changed_error};
 use super::{POLL_INTERVAL, check_containers, during_cutover, in_use_error, random_id, wait_until_stopped};
-use crate::volume_binding::{node_name, refusal};
+use crate::volume_bind::refusal;
 use crate::volume_operation::Execution;
 use crate::{CopyRemoval, CopyStatus, CopyTransfer, Error, ErrorKind, Transfer, TransferRound};
 

@@ -3,24 +3,17 @@
 use std::time::Duration;
 
 use model::{Cutover, CutoverAttempt, CutoverPhase, NodeId, NodeState, Timestamp, VolumeBinding};
+use safety::{check_idle, node_name, task_name};
 use store::{Change, Key, View};
 
 use super::in_use_error;
 use super::move_plan::Users;
-use crate::volume_binding::{node_name, refusal, task_name};
+use crate::volume_bind::refusal;
 use crate::{Error, ErrorKind};
 
 /// The records of one attempt.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Records<'a>(pub &'a CutoverAttempt);
-
-/// Refuses a volume that takes part in a cutover.
-pub(crate) fn check_idle(view: &View, name: &str) -> Result<(), Error> {
-    if view.volume_binding(name).is_none_or(|binding| binding.cutover.is_none()) {
-        return Ok(());
-    }
-    Err(refusal(format!("volume {name} is being moved or restored: try again when that has ended")))
-}
 
 /// Refuses a copy that takes part in a cutover, or whose users must not be interrupted.
 pub(super) fn check_stoppable(view: &View, name: &str, node: NodeId) -> Result<(), Error> {

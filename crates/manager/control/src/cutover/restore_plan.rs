@@ -8,12 +8,13 @@ use model::{
     NodeState, ReplacedCopy, Replicas, RestoreKind, RestoredVolume, Timestamp, VolumeId, VolumeRestore,
     describe_binding, is_host_directory, replaced_id,
 };
+use safety::node_name;
 use store::{Change, Coverage, UncoveredReason, View};
 
 use super::group::Group;
 use super::move_plan::{check_target, mount_options_error};
 use super::record::{self, Records, is_gone};
-use crate::volume_binding::{node_name, refusal};
+use crate::volume_bind::refusal;
 use crate::{Error, PlacedCopy, find};
 
 /// Returns `true` if restoring a volume along with another one stops no further replicas.

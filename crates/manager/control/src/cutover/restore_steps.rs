@@ -8,16 +8,17 @@ use model::{
     TaskId, VolumeAction, VolumeId, VolumeRestore, describe_binding, is_host_directory, replaced_id,
     standby_name,
 };
+use safety::node_name;
 use store::View;
 use tokio::time::Instant;
 
-use super::record::{Records, check_idle, is_gone};
+use super::record::{Records, is_gone};
 use super::restore_plan::{self, new_copies, restore_destination};
 use super::{
     POLL_INTERVAL, adoption, check_containers, during_cutover, former_copies, poll_view, random_id,
     wait_until_stopped,
 };
-use crate::volume_binding::{node_name, refusal};
+use crate::volume_bind::refusal;
 use crate::volume_operation::Execution;
 use crate::{Error, ErrorKind, NewCopy, find};
 
@@ -253,8 +254,12 @@ impl RestoreSteps<'_> {
         }
         if self.attempt.phase == AttemptPhase::Loading {
             // The next attempt or command would take the return to the former copies for another operation.
-            let has_returned =
-                |view: &View| self.attempt.new_ids.keys().try_for_each(|it| check_idle(view, it));
+            let has_returned = |view: &View| {
+                self.attempt
+                    .new_ids
+                    .keys()
+                    .try_for_each(|it| safety::check_idle(view, it).map_err(Error::from))
+            };
             let _is_late = poll_view(control.proposer.views(), REVERT_TIMEOUT, has_returned).await;
         }
         for (volume, id) in new_copies(self.request, self.attempt) {

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::CutoverProgress;
 use super::group::{Group, find_service};
-use crate::volume_binding::refusal;
+use crate::volume_bind::refusal;
 use crate::{Control, Error};
 
 /// The time for which a move or a restore waits for its replicas.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use model::{NetworkId, Release};
+use safety::{abandon_paths, record_deployment};
 use store::{Change, View};
 
 use super::{ReleaseRequest, stored};
-use crate::stack_record::{abandon_paths, record_deployment};
 use crate::{Control, Error, network, size_limit};
 
 impl Control {

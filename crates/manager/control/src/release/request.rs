@@ -8,9 +8,10 @@ use model::{
 };
 use orchestrator::revision::{Action, Rollback, Step};
 use release_planner::RunningJobs;
+use safety::RiskFacts;
 use store::View;
 
-use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_auth, size_limit};
+use crate::{Control, Error, ErrorKind, network_references, registry_auth, size_limit};
 
 const TEXT_BYTES_MAX: usize = 4096;
 

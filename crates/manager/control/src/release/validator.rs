@@ -82,7 +82,7 @@ impl Validator for ReleaseValidator<'_> {
     }
 
     fn record_changes(&self, view: &View, changes: &[Change]) -> Vec<Change> {
-        crate::record_paths(view, changes)
+        safety::record_paths(view, changes)
     }
 
     fn rollback_release(&self, view: &View, failed: &Release, id: ReleaseId, rollback: &Rollback) -> Release {

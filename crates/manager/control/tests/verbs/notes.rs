@@ -1,18 +1,18 @@
 //! The notes of a change, which are never refused.
 
-use control::RiskFacts;
 use model::{Risk, ServiceSpec};
+use safety::RiskFacts;
 
 use crate::risks::{accepting, store_spec, two_nodes, with_mount_option, with_project_volumes};
 use crate::support::spec;
 
 /// Asserts that a spec has no risk, and only this note, which its acceptance silences.
 fn assert_note(view: &store::View, spec: ServiceSpec, facts: &RiskFacts, expected: Option<Risk>) {
-    let found = control::notes(view, &spec, facts);
+    let found = safety::notes(view, &spec, facts);
     assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), Risk::join(&expected), "{spec:?}");
-    assert!(control::risks(view, &spec, facts).is_empty(), "{spec:?}");
+    assert!(safety::risks(view, &spec, facts).is_empty(), "{spec:?}");
     if let Some(risk) = expected {
-        assert!(control::notes(view, &accepting(spec, risk), facts).is_empty(), "{risk}");
+        assert!(safety::notes(view, &accepting(spec, risk), facts).is_empty(), "{risk}");
     }
 }
 
@@ -61,7 +61,7 @@ fn unpushed_build_and_restored_secret_get_notes() {
     });
     let mut view = two_nodes("");
     store_spec(&mut view, current);
-    let unpushed_builds = vec![control::UnpushedBuild { tag: "web:1".to_owned(), node: "a".to_owned() }];
+    let unpushed_builds = vec![safety::UnpushedBuild { tag: "web:1".to_owned(), node: "a".to_owned() }];
     for (facts, expected) in [
         (RiskFacts::default(), None),
         (RiskFacts { is_rollback: true, ..RiskFacts::default() }, Some(Risk::ReplacedSecret)),

@@ -580,7 +580,7 @@ async fn service_that_a_queued_release_creates_gets_the_risks_of_its_plan() {
     release(&cluster, &shop("v2", "v2")).await;
     let mut queued = request(&format!("db image=v1 | {}", shop("v3", "v3")));
     let finding = model::RiskFinding::new(model::Risk::AbandonedData, "text", "remedy");
-    let risks = control::planned_risks(queued.steps[0].spec().unwrap(), [finding].into_iter());
+    let risks = safety::planned_risks(queued.steps[0].spec().unwrap(), [finding].into_iter());
     queued.steps[0].risks.clone_from(&risks);
 
     let state = cluster.manager.control.create_release(queued).await.unwrap().state;

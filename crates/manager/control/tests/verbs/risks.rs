@@ -1,14 +1,14 @@
 //! Acceptance, refusal and records of risks.
 
-use control::RiskFacts;
 use model::{Risk, ServiceSpec, SpecVersion};
+use safety::RiskFacts;
 use store::Change;
 
 use crate::service_volumes::update;
 use crate::support::{Cluster, spec};
 
 fn open(cluster: &Cluster) -> Vec<Risk> {
-    let found = control::risks(&cluster.view(), &cluster.service("db").spec, &RiskFacts::default());
+    let found = safety::risks(&cluster.view(), &cluster.service("db").spec, &RiskFacts::default());
     found.into_iter().map(|open| open.finding.risk).collect()
 }
 
@@ -99,7 +99,7 @@ fn data_that_replicas_may_not_get_is_a_risk() {
         let expand = |text: &str| text.replace("DIR", "bind=/d drover.host_directories=/d");
         let view = testkit::notation::parse(&format!("node a | node b | {}", expand(state)));
 
-        let found = control::risks(&view, &spec(&expand(words)), &RiskFacts::default());
+        let found = safety::risks(&view, &spec(&expand(words)), &RiskFacts::default());
 
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{state}: {words}");
     }
@@ -111,7 +111,7 @@ pub fn two_nodes(state: &str) -> store::View {
 }
 
 fn new_risks(view: &store::View, words: &str) -> String {
-    let found = control::risks(view, &spec(words), &RiskFacts::default());
+    let found = safety::risks(view, &spec(words), &RiskFacts::default());
     Risk::join(found.iter().filter(|it| it.is_new).map(|it| &it.finding.risk))
 }
 
@@ -152,7 +152,7 @@ fn acceptance_for_a_stack_leaves_its_database_protected() {
         "db volume=data image=redis order=start-first | agent volume=data | web x2 volume=files | other volume=own",
     );
 
-    let writers = view.services().filter(|it| control::is_second_writer(&view, &it.spec));
+    let writers = view.services().filter(|it| safety::is_second_writer(&view, &it.spec));
 
     assert_eq!(Vec::from_iter(writers.map(|it| it.spec.name.as_str())), ["agent"]);
 }
@@ -171,7 +171,7 @@ fn server_outside_of_the_files_is_a_former_one_unless_another_stack_adds_a_sidec
     ] {
         let new = spec(&format!("new stack=s volume=data image={image}"));
 
-        let former = control::former_server(&two_nodes(state), &new, &deployed);
+        let former = safety::former_server(&two_nodes(state), &new, &deployed);
 
         assert_eq!(former.as_deref(), expected, "{state}: {image}");
     }
@@ -183,7 +183,7 @@ fn diagnosis_finds_the_database_of_a_sidecar_by_its_binding_or_its_node() {
     for evidence in ["| bound data a:x=db.1", ": 1→a running exclusive=/data"] {
         let view = two_nodes(&format!("db volume=data image=redis | agent volume=data {evidence}"));
 
-        let found = control::risks(&view, &spec("agent volume=data"), &facts);
+        let found = safety::risks(&view, &spec("agent volume=data"), &facts);
 
         assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), "two-writers", "{evidence}");
     }
@@ -205,7 +205,7 @@ fn note_is_one_line_of_the_command_that_causes_it() {
     ] {
         let view = two_nodes(&format!("bound data a:x=web.1 | {state}"));
 
-        let lines = control::risk_warnings(&view, &spec(words), &RiskFacts::default());
+        let lines = safety::risk_warnings(&view, &spec(words), &RiskFacts::default());
 
         assert_eq!(lines.len(), usize::from(!expected.is_empty()), "{words}: {lines:?}");
         assert!(lines.concat().contains(expected), "{words}: {lines:?}");
@@ -218,7 +218,7 @@ fn read_only_mount_of_the_root_directory_gets_no_note() {
     let mut exporter = spec("exporter bind=/");
     exporter.task.container.mounts[0].read_only = true;
 
-    let lines = control::risk_warnings(&two_nodes("web"), &exporter, &RiskFacts::default());
+    let lines = safety::risk_warnings(&two_nodes("web"), &exporter, &RiskFacts::default());
 
     assert_eq!(lines, Vec::<String>::new());
 }
@@ -368,7 +368,7 @@ async fn data_is_abandoned_unless_its_subpath_stays_at_its_path() {
         ("aa", "/d/a", "abandoned-data"),
         ("a/b", "/d/a/b", "abandoned-data"),
     ] {
-        let found = control::risks(&cluster.view(), &mounting(subpath, target), &RiskFacts::default());
+        let found = safety::risks(&cluster.view(), &mounting(subpath, target), &RiskFacts::default());
 
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{subpath}");
     }
@@ -382,7 +382,7 @@ fn limit_per_node_does_not_separate_bound_replicas() {
         let view =
             testkit::notation::parse(&format!("node a | node b | bound data {copies} | db x2 volume=data"));
 
-        let found = control::risks(&view, &limited, &RiskFacts::default());
+        let found = safety::risks(&view, &limited, &RiskFacts::default());
 
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{copies}");
     }
@@ -402,7 +402,7 @@ async fn host_path_instead_of_uploaded_files_gets_a_note() {
     cluster.control.create_service(uploaded.clone()).await.unwrap();
 
     for (next, expected) in [(bound, "missing-directory"), (uploaded, "")] {
-        let found = control::notes(&cluster.view(), &next, &RiskFacts::default());
+        let found = safety::notes(&cluster.view(), &next, &RiskFacts::default());
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
     }
 }
@@ -424,7 +424,7 @@ fn only_an_empty_volume_can_move_to_the_parent_of_its_target() {
         let mut view = two_nodes(&format!("node c {content}=data:x | bound data c:x=db.1"));
         store_spec(&mut view, current);
 
-        assert_eq!(control::risks(&view, &next, &RiskFacts::default()).len(), count, "{content}");
+        assert_eq!(safety::risks(&view, &next, &RiskFacts::default()).len(), count, "{content}");
     }
 }
 
@@ -439,12 +439,12 @@ fn postgres_18_must_not_start_beside_the_database_of_an_earlier_version() {
     with_pgdata.task.container.env.push("PGDATA=/var/lib/postgresql/data".into());
     let (mut view, facts) = (two_nodes(""), RiskFacts::default());
     assert!(
-        control::risk_warnings(&view, &server("18"), &facts)[0].ends_with("mount it at /var/lib/postgresql")
+        safety::risk_warnings(&view, &server("18"), &facts)[0].ends_with("mount it at /var/lib/postgresql")
     );
     store_spec(&mut view, server("17"));
 
     for (next, count) in [(server("18.1-alpine"), 1), (server("17.6"), 0), (with_pgdata, 0)] {
-        assert_eq!(control::risks(&view, &next, &facts).len(), count, "{next:?}");
+        assert_eq!(safety::risks(&view, &next, &facts).len(), count, "{next:?}");
     }
     let path = "/var/lib/postgresql/data";
     let anonymous =
@@ -503,11 +503,11 @@ fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() 
     let mut view = two_nodes("db volume=data image=redis");
     let mut helper = spec("backup volume=data image=redis restart=none");
     helper.task.container.args = vec!["chown".into()];
-    assert_eq!(control::risks(&view, &helper, &RiskFacts::default()).len(), 1);
+    assert_eq!(safety::risks(&view, &helper, &RiskFacts::default()).len(), 1);
 
     store_spec(&mut view, helper.clone());
-    assert!(control::is_second_writer(&view, &helper));
-    assert!(!control::is_second_writer(&view, &spec("db volume=data image=redis")));
+    assert!(safety::is_second_writer(&view, &helper));
+    assert!(!safety::is_second_writer(&view, &spec("db volume=data image=redis")));
 }
 
 #[test]
@@ -542,7 +542,7 @@ fn volumes_with_one_device_are_one_directory() {
     store_spec(&mut view, server("first", "/srv/db"));
 
     for (device, expected) in [("/srv/db/", 1), ("/srv/other", 0)] {
-        assert_eq!(control::risks(&view, &server("second", device), &RiskFacts::default()).len(), expected);
+        assert_eq!(safety::risks(&view, &server("second", device), &RiskFacts::default()).len(), expected);
     }
 }
 
@@ -600,14 +600,14 @@ fn with_source(words: &str, source: &str) -> ServiceSpec {
 fn without_service(view: &store::View, name: &str) -> store::View {
     let service = view.service_by_name(name).unwrap();
     let mut changes = vec![Change::Delete(service.id.into(), service.meta.version)];
-    changes.extend(control::record_paths(view, &changes));
+    changes.extend(safety::record_paths(view, &changes));
     let mut after = view.clone();
     changes.iter().for_each(|change| after.apply_unchecked(change));
     after
 }
 
 fn abandons_data(view: &store::View, spec: &ServiceSpec, facts: &RiskFacts) -> bool {
-    control::risks(view, spec, facts).iter().any(|it| it.finding.risk == Risk::AbandonedData)
+    safety::risks(view, spec, facts).iter().any(|it| it.finding.risk == Risk::AbandonedData)
 }
 
 #[test]
@@ -625,7 +625,7 @@ fn separate_copies_are_a_risk_except_for_a_database() {
     }
 
     let upgraded = two_nodes(&format!("{split} | web x2 volume=data"));
-    let present = control::risks(&upgraded, &spec("web x2 volume=data"), &RiskFacts::default());
+    let present = safety::risks(&upgraded, &spec("web x2 volume=data"), &RiskFacts::default());
     assert_eq!(Risk::join(present.iter().map(|it| &it.finding.risk)), "separate-copies");
     assert_eq!(new_risks(&upgraded, "web x3 volume=data image=next"), "");
 }

@@ -258,7 +258,7 @@ fn risks(cluster: &Cluster, name: &str, labels: &str) -> String {
     let labels = labels.split(' ').filter_map(|it| it.split_once('=')).chain([(STACK_LABEL, "shop")]);
     let labels: Labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let spec = ServiceSpec { labels: labels.into(), ..spec(name) };
-    control::risk_warnings(&cluster.view(), &spec, &control::RiskFacts::default()).concat()
+    safety::risk_warnings(&cluster.view(), &spec, &safety::RiskFacts::default()).concat()
 }
 
 #[tokio::test]

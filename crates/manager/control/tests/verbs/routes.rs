@@ -335,7 +335,7 @@ async fn share_of_a_url_without_its_password_is_reported() {
         let mut warnings = Vec::new();
 
         for spec in specs {
-            warnings.extend(control::risk_warnings(&cluster.view(), &spec, &control::RiskFacts::default()));
+            warnings.extend(safety::risk_warnings(&cluster.view(), &spec, &safety::RiskFacts::default()));
             create_open(&cluster, spec).await;
         }
 

@@ -1,5 +1,5 @@
-use control::RiskFacts;
 use model::{Mode, OverlapPolicy, ServiceSpec};
+use safety::RiskFacts;
 use store::Change;
 
 use crate::planned_cluster::PlannedCluster;
@@ -23,7 +23,7 @@ async fn set_cronjob_labels(cluster: &Cluster, value: &str) {
 async fn put(cluster: &Cluster, spec: ServiceSpec) -> (ServiceSpec, String) {
     let (view, name) = (cluster.view(), spec.name.clone());
     let warnings =
-        [control::spec_warnings(&view, &spec), control::risk_warnings(&view, &spec, &RiskFacts::default())]
+        [control::spec_warnings(&view, &spec), safety::risk_warnings(&view, &spec, &RiskFacts::default())]
             .concat()
             .join("\n");
     match view.service_by_name(&name) {
@@ -174,7 +174,7 @@ async fn run_as_a_side_effect_gets_a_note() {
         ("a job=1/1 drover.schedule=@hourly drover.schedule.paused=true", &rollback, false),
         ("b job=1/1 drover.schedule=@daily", &docker, false),
     ] {
-        let found = control::notes(&cluster.view(), &spec(words), facts);
+        let found = safety::notes(&cluster.view(), &spec(words), facts);
 
         let is_found = found.iter().any(|it| it.is_new && it.finding.risk == model::Risk::UnplannedRun);
         assert_eq!(is_found, has_note, "{words}: {facts:?}");

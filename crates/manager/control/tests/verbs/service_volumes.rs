@@ -1,7 +1,8 @@
 //! What the operations on services refuse and report about volumes.
 
-use control::{Error, ErrorKind, RiskFacts, risk_warnings, volume_copies};
+use control::{Error, ErrorKind};
 use model::{Labels, MountKind, ServiceSpec, SpecVersion, VolumeId, VolumeOptions};
+use safety::{RiskFacts, risk_warnings, volume_copies};
 use store::{Change, View};
 use testkit::notation;
 

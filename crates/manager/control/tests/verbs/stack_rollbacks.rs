@@ -1,9 +1,10 @@
 //! The tasks and outcomes of releases that are rolled back.
 
-use control::{RiskFacts, RollbackTarget};
+use control::RollbackTarget;
 use model::RevisionOutcome::{self, Failed, Succeeded};
 use model::Risk;
 use orchestrator::revision::Rollback;
+use safety::RiskFacts;
 
 use crate::planned_cluster::PlannedCluster;
 use crate::support::spec;
@@ -223,7 +224,7 @@ async fn rollback_that_undoes_only_a_scaling_gets_a_note() {
 
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
     let warnings =
-        control::risk_warnings(&control.view(), &service.previous_spec().unwrap().0, &facts).concat();
+        safety::risk_warnings(&control.view(), &service.previous_spec().unwrap().0, &facts).concat();
 
     assert!(warnings.contains("undoes only the scaling"), "{warnings}");
     let advised = RollbackTarget::Service { name: "web".into(), number: 1 };
@@ -243,7 +244,7 @@ async fn rollback_of_images_has_none_of_the_risks_of_a_whole_one() {
     let plan = |target| {
         let steps = control.plan_rollback(&view, &target).unwrap().steps;
         let spec = &steps[0].action.target().unwrap().spec;
-        let risks = control::risks(&view, spec, &facts);
+        let risks = safety::risks(&view, spec, &facts);
         // The node of this cluster reports no volumes.
         let names =
             Risk::join(risks.iter().map(|it| &it.finding.risk).filter(|it| **it != Risk::MissingVolume));

@@ -1,8 +1,9 @@
 //! The writes of `docker stack deploy`, which come in any order.
 
-use control::{RiskFacts, StackWrites, WriteProgress};
+use control::{StackWrites, WriteProgress};
 use model::Risk;
 use orchestrator::revision::STACK_IMAGE_LABEL;
+use safety::RiskFacts;
 
 use crate::planned_cluster::{PlannedCluster, write};
 use crate::support::spec;
@@ -145,7 +146,7 @@ async fn write_labeled(control: &control::Control, words: &str) {
 
 fn has_skipped_migration(cluster: &PlannedCluster) -> bool {
     let web = cluster.manager.service("web");
-    let risks = control::risks(&cluster.manager.view(), web.requested_spec(), &RiskFacts::default());
+    let risks = safety::risks(&cluster.manager.view(), web.requested_spec(), &RiskFacts::default());
     risks.iter().any(|it| it.finding.risk == Risk::SkippedMigration)
 }
 

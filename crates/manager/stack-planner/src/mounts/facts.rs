@@ -148,7 +148,7 @@ fn stored_project(view: &View, stack: &str, salt: String) -> StoredProject {
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
     StoredProject {
         salt,
-        paths: control::stack_record(view, stack).paths,
+        paths: safety::stack_record(view, stack).paths,
         sources: sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect(),
         failed_sources: failed.map(str::to_owned).collect(),
     }
@@ -156,7 +156,7 @@ fn stored_project(view: &View, stack: &str, salt: String) -> StoredProject {
 
 /// Returns the compose files from which the services of a stack come.
 pub fn stack_project(view: &View, stack: &str) -> StackProject {
-    let record = control::stack_record(view, stack);
+    let record = safety::stack_record(view, stack);
     let origins = &record.deployments.origins;
     let files = origins.last().map(|origin| origin.files.clone()).unwrap_or_default();
     let mut other_services = BTreeMap::new();
@@ -201,7 +201,7 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         .values()
         .flat_map(|spec| mounts_of(spec).map(|mount| (spec.name.clone(), PathBuf::from(&mount.target))));
     let names = running.iter().map(|service| service.spec.name.clone());
-    let copies = control::volume_copies(view);
+    let copies = safety::volume_copies(view);
     let services: BTreeMap<String, RunningService> =
         running.iter().map(|it| (it.spec.name.clone(), running_service(view, &it.spec))).collect();
     let listed = services.values().flat_map(|service| &service.host_directories);

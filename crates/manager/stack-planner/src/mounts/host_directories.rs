@@ -130,7 +130,7 @@ impl Converter<'_, '_> {
             ),
             None => (
                 "is gone or empty, and has a backup".to_owned(),
-                control::restore_command(self.planner.view, &name)?,
+                safety::restore_command(self.planner.view, &name)?,
             ),
         };
         let text =

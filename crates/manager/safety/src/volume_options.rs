@@ -6,11 +6,15 @@
 use model::{ServiceSpec, VolumeContent};
 use store::View;
 
+use crate::Error;
 use crate::volume_name::{VolumeName, describe_copies};
-use crate::{Error, ErrorKind};
 
 /// Refuses a spec that removes all options of a volume, or adds options to one that has files or is bound.
-pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<(), Error> {
+pub fn check_volume_options(
+    view: &View,
+    spec: &ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<(), Error> {
     for volume in VolumeName::all(view, spec) {
         let name = &volume.mount.source;
         let problem = match (current.and_then(|current| has_options(current, name)), has_options(spec, name)) {
@@ -33,10 +37,7 @@ pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpe
             _ => None,
         };
         if let Some(problem) = problem {
-            return Err(Error::new(
-                ErrorKind::FailedPrecondition,
-                format!("{problem}: use another volume name"),
-            ));
+            return Err(Error::Refused(format!("{problem}: use another volume name")));
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The risks and notes of a service; pure.
+//! The risks and notes of a service.
 //!
 //! A *risk* has evidence that a change harms data or removes a protection, and can be refused. Anything else is a *note*:
 //! one line for the command that causes it.
@@ -28,11 +28,14 @@ use store::View;
 
 pub use assessment::{TriedWrite, assess, created_services};
 pub use deployment::deployment_report;
-pub use exposure::{exposure_warnings, removal_risks};
-pub(crate) use exposure::{route_warnings, unprotected_share};
+pub use enforcement::{check_risks, check_rollback_risks};
+use exposure::removal_risks;
+pub use exposure::{
+    check_risks_of_removal, check_risks_of_sets, exposure_warnings, route_warnings, unprotected_share,
+};
 pub use note::{notes, restore_command};
 use renamed_database::renamed_database;
-pub use report::planned_risks;
+pub use report::{planned_risks, record_report};
 pub use writers::{former_server, is_second_writer};
 
 /// What is known about a service beyond its spec.

@@ -1,4 +1,4 @@
-//! Keeps the record of each stack in step with its services; pure.
+//! Keeps the record of each stack in step with its services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +62,7 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
 }
 
 /// Returns the changes of records that belong in the entry of a deployment's release.
-pub(crate) fn record_deployment(
+pub fn record_deployment(
     view: &View,
     stack: &str,
     deployment: &DeploymentRecord,

@@ -134,7 +134,7 @@ fn docker_paths(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     Some(RiskFinding::new(Risk::DockerPaths, text, remedy))
 }
 
-/// Reports the differences of options that [`crate::volume_options::check`] does not refuse.
+/// Reports the differences of options that [`crate::check_volume_options`] does not refuse.
 fn ineffective_options(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let others = VolumeName::all(view, spec).flat_map(|volume| {
         volume.copies(if volume.mount.is_local_volume() {

@@ -11,8 +11,8 @@ use route_resolution::{
 use store::{Draft, View};
 
 use super::{RiskFacts, rollback};
+use crate::Error;
 use crate::volume_name::short_list;
-use crate::{Control, Error, ErrorKind};
 
 /// The limit of the warnings of one kind for one write.
 const WARNINGS_MAX: usize = 20;
@@ -52,8 +52,12 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
 }
 
 /// Returns the risks of removing services while these specs are written, with the names of the removed ones.
-pub fn removal_risks(view: &View, removed: &[String], specs: &[&ServiceSpec]) -> Vec<(String, RiskFinding)> {
-    let removed = removed.iter().filter_map(|it| crate::find::service(view, it).ok());
+pub(super) fn removal_risks(
+    view: &View,
+    removed: &[String],
+    specs: &[&ServiceSpec],
+) -> Vec<(String, RiskFinding)> {
+    let removed = removed.iter().filter_map(|it| view.service_by_name(it));
     let names: BTreeSet<String> = removed.map(|it| it.spec.name.clone()).collect();
     if names.is_empty() {
         return Vec::new();
@@ -80,40 +84,38 @@ fn ineffective_lists(exposure: &Exposure<'_>, risk: Risk) -> Option<RiskFinding>
     Some(RiskFinding::new(risk, text, "list only the load balancers in --trusted-proxies"))
 }
 
-impl Control {
-    /// Fails if the removal of a service has a risk that is not accepted.
-    pub(crate) fn check_risks_of_removal(&self, view: &View, service: &str) -> Result<(), Error> {
-        let mut found = removal_risks(view, &[service.to_owned()], &[]);
-        found.retain(|(_, finding)| !self.accepted_risks.contains(&finding.risk));
-        let refused: Vec<String> = found.iter().map(|(name, finding)| finding.warning(name)).collect();
-        if refused.is_empty() {
-            return Ok(());
-        }
-        let text = format!(
-            "{}. Nothing was changed: remove the other service first, or accept the risk with `drover service rm --accept-risk {}`",
-            refused.join("; "),
-            Risk::RemovedRestriction
-        );
-        Err(Error::new(ErrorKind::FailedPrecondition, text))
+/// Fails if the removal of a service has a risk that is not accepted.
+pub fn check_risks_of_removal(view: &View, service: &str, accepted: &BTreeSet<Risk>) -> Result<(), Error> {
+    let mut found = removal_risks(view, &[service.to_owned()], &[]);
+    found.retain(|(_, finding)| !accepted.contains(&finding.risk));
+    let refused: Vec<String> = found.iter().map(|(name, finding)| finding.warning(name)).collect();
+    if refused.is_empty() {
+        return Ok(());
     }
+    let text = format!(
+        "{}. Nothing was changed: remove the other service first, or accept the risk with `drover service rm --accept-risk {}`",
+        refused.join("; "),
+        Risk::RemovedRestriction
+    );
+    Err(Error::Refused(text))
+}
 
-    /// Fails if the settings of the `next` cluster add a risk that is not accepted.
-    pub(crate) fn check_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
-        let mut draft = Draft::new(view.clone());
-        draft.put(next.clone());
-        let refused: Vec<String> = changed_exposures([view, draft.view()])
-            .flat_map(|(spec, sides)| added_risks(spec, &sides, &self.accepted_risks))
-            .take(WARNINGS_MAX)
-            .collect();
-        if refused.is_empty() {
-            return Ok(());
-        }
-        let text = format!(
-            "{}. Nothing was changed: accept the risk with `--accept-risk NAME` of `drover swarm update`, or of `route options set` for an option set",
-            refused.join("; ")
-        );
-        Err(Error::new(ErrorKind::FailedPrecondition, text))
+/// Fails if the settings of the `next` cluster add a risk that is not accepted.
+pub fn check_risks_of_sets(view: &View, next: &Cluster, accepted: &BTreeSet<Risk>) -> Result<(), Error> {
+    let mut draft = Draft::new(view.clone());
+    draft.put(next.clone());
+    let refused: Vec<String> = changed_exposures([view, draft.view()])
+        .flat_map(|(spec, sides)| added_risks(spec, &sides, accepted))
+        .take(WARNINGS_MAX)
+        .collect();
+    if refused.is_empty() {
+        return Ok(());
     }
+    let text = format!(
+        "{}. Nothing was changed: accept the risk with `--accept-risk NAME` of `drover swarm update`, or of `route options set` for an option set",
+        refused.join("; ")
+    );
+    Err(Error::Refused(text))
 }
 
 /// Returns the warnings about a change of the option sets of the cluster that are not risks.
@@ -182,7 +184,7 @@ fn added_risks(spec: &ServiceSpec, [old, new]: &[Exposure<'_>; 2], accepted: &BT
 }
 
 /// Returns the warnings about the routes of a spec that is about to be stored.
-pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+pub fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let spec = with_format(view, spec);
     let after = Exposure::of(view, &spec);
     let unlimited = after.entry_points.iter().filter(|entry| {
@@ -200,7 +202,7 @@ pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
 
 /// Returns the risk if the first route gets a share of the requests that the second one protects. Each comes with the
 /// name of its service.
-pub(crate) fn unprotected_share(
+pub fn unprotected_share(
     (open, name): (&Route, &str),
     (protected, other): (&Route, &str),
 ) -> Option<RiskFinding> {

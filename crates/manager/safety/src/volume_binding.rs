@@ -1,73 +1,27 @@
-//! `volume bind`: the choice of the copy that replicas use.
+//! The choice of the copy that replicas use, and the users of a copy.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use model::{BoundCopy, CopyState, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent, VolumeId};
+use model::{BoundCopy, CopyState, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent};
 use store::{Change, View};
 
+use crate::Error;
 use crate::volume_name::VolumeName;
-use crate::{Control, Error, ErrorKind, NodeVolumes, find};
 
-/// The time for which a command waits until a node has reported a change of its volumes.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The arguments of [`Control::bind_volume`]. Nodes are given by name or id.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BindRequest {
-    pub name: String,
-    pub node: String,
-    /// The node whose replicas are meant; may be empty if one copy is bound.
-    pub from: String,
-    /// Whether replicas may leave their data behind.
-    pub force: bool,
-}
-
-impl Control {
-    /// Binds replicas to a node's copy of a volume, without copying or removing anything. Returns warnings that name the
-    /// data which is left behind.
-    pub async fn bind_volume(
-        &self,
-        nodes: &dyn NodeVolumes,
-        request: &BindRequest,
-    ) -> Result<Vec<String>, Error> {
-        let view = self.linearizable_view().await?;
-        let target = find::node(&view, &request.node)?;
-        if target.status.state == NodeState::Ready && !model::is_host_directory(&request.name) {
-            // The node may not have reported an import that has just finished.
-            let status = nodes.status(target.id, &request.name).await?;
-            self.wait_for_report(&request.name, target.id, status.map(|status| status.id)).await;
-        }
-        let mut warnings = Vec::new();
-        let decide = |view: &View| {
-            let changes;
-            (changes, warnings) = bind(view, request)?;
-            Ok::<_, Error>(changes)
-        };
-        self.proposer.update(decide).await?;
-        Ok(warnings)
-    }
-
-    /// Waits a limited time until a node has reported the copy with this id, or none.
-    pub(crate) async fn wait_for_report(&self, name: &str, node: NodeId, id: Option<VolumeId>) {
-        let is_reported = |view: &View| {
-            view.node(node).is_none_or(|node| node.volume(name).and_then(|volume| volume.id) == id)
-        };
-        let mut views = self.proposer.views();
-        let limit = self.proposer.raft().latency().node_timeout(REPORT_TIMEOUT);
-        let _is_late = tokio::time::timeout(limit, views.wait_for(is_reported)).await.is_err();
-    }
-}
-
-/// Returns the changes of a request, and its warnings.
-fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>), Error> {
-    let name = request.name.as_str();
-    let target = find::node(view, &request.node)?;
+/// Returns the changes that bind replicas to the copy of the `target`, and warnings. `from` is the node whose replicas
+/// are meant; `force` lets them leave their data behind.
+pub fn bind(
+    view: &View,
+    name: &str,
+    target: &Node,
+    from: Option<NodeId>,
+    force: bool,
+) -> Result<(Vec<Change>, Vec<String>), Error> {
     let volume = target.volume(name);
     let has_options = |node: &Node| node.volume(name).is_some_and(|volume| !volume.is_local());
     let is_new = volume.is_none() && view.volume_binding(name).is_none();
     if has_options(target) || is_new && view.nodes().any(|node| has_options(node)) {
-        return Err(refusal(format!(
+        return Err(Error::Refused(format!(
             "volume {name} has mount options, so replicas are not bound to a copy of it"
         )));
     }
@@ -77,12 +31,12 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
         && view.volume_binding(name).is_none()
         && view.nodes().all(|node| node.volume(name).is_none())
     {
-        return Err(Error::new(ErrorKind::NotFound, format!("get {name}: no such volume")));
+        return Err(Error::NoSuchVolume(name.to_owned()));
     }
     let mut binding =
         view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
-    crate::cutover::check_idle(view, name)?;
-    let source = find_bound(view, &binding, &request.from, target)?;
+    check_idle(view, name)?;
+    let source = find_bound(view, &binding, from, target)?;
     let is_lost = binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target));
     if source == Some(target.id) && !is_lost {
         return Ok((Vec::new(), Vec::new()));
@@ -91,9 +45,11 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
     let losses = losses(view, &binding, source, target);
     let others = other_copies(view, &binding, target);
     let warnings: Vec<String> = losses.iter().cloned().chain(others).collect();
-    if !losses.is_empty() && !request.force && !is_first {
+    if !losses.is_empty() && !force && !is_first {
         let (target, warnings) = (target.name(), warnings.join("; "));
-        return Err(refusal(format!("binding volume {name} to node {target} needs --force: {warnings}")));
+        return Err(Error::Refused(format!(
+            "binding volume {name} to node {target} needs --force: {warnings}"
+        )));
     }
     // Not pending: the planner releases such a copy while no task is assigned to it.
     let state = CopyState::Created(volume.and_then(|volume| volume.id));
@@ -107,14 +63,16 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
 fn find_bound(
     view: &View,
     binding: &VolumeBinding,
-    from: &str,
+    from: Option<NodeId>,
     target: &Node,
 ) -> Result<Option<NodeId>, Error> {
     let name = &binding.name;
-    if !from.is_empty() {
-        let source = find_owner(view, name, from)?;
+    if let Some(source) = from {
         if !binding.copies.contains_key(&source) {
-            return Err(refusal(format!("no replica is bound to a copy of volume {name} on node {from}")));
+            let from = node_name(view, source);
+            return Err(Error::Refused(format!(
+                "no replica is bound to a copy of volume {name} on node {from}"
+            )));
         }
         return Ok(Some(source));
     }
@@ -126,20 +84,28 @@ fn find_bound(
     }
     let describe = |(node, copy): (&NodeId, _)| format!("{} ({})", node_name(view, *node), replicas(copy));
     let copies: Vec<String> = binding.copies.iter().map(describe).collect();
-    Err(refusal(format!(
+    Err(Error::Refused(format!(
         "several copies of volume {name} are bound: choose one of {} with --from",
         copies.join(", ")
     )))
 }
 
+/// Refuses a volume that takes part in a cutover.
+pub fn check_idle(view: &View, name: &str) -> Result<(), Error> {
+    if view.volume_binding(name).is_none_or(|binding| binding.cutover.is_none()) {
+        return Ok(());
+    }
+    Err(Error::Refused(format!("volume {name} is being moved or restored: try again when that has ended")))
+}
+
 /// Refuses to leave a copy that a task goes on using. The tasks of a node that is down are replaced.
-pub(crate) fn check_unused(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
+pub fn check_unused(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
     let live = tasks_using(view, name, node).filter(|task| task.is_live());
     let names: Vec<String> = live.map(|task| task_name(view, task)).collect();
     if names.is_empty() || view.node(node).is_none_or(|node| node.status.state == NodeState::Down) {
         return Ok(());
     }
-    Err(refusal(format!(
+    Err(Error::Refused(format!(
         "volume {name} is in use on node {} by {}: stop these first; `service scale NAME=0` stops a service",
         node_name(view, node),
         names.join(", ")
@@ -214,21 +180,8 @@ pub(crate) fn nodes_with_files<'a>(view: &'a View, name: &'a str) -> impl Iterat
     })
 }
 
-/// Returns the node that `--from` names. Of several with that name, it is the one with a bound copy.
-pub(crate) fn find_owner(view: &View, name: &str, text: &str) -> Result<NodeId, Error> {
-    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
-    match bound.filter(|node| node_name(view, **node) == text).collect::<Vec<_>>()[..] {
-        [node] => Ok(*node),
-        _ => Ok(find::node(view, text)?.id),
-    }
-}
-
 /// Returns the tasks that are assigned to a bound copy and have not ended.
-pub(crate) fn tasks_using<'a>(
-    view: &'a View,
-    name: &'a str,
-    node: NodeId,
-) -> impl Iterator<Item = &'a Arc<Task>> {
+pub fn tasks_using<'a>(view: &'a View, name: &'a str, node: NodeId) -> impl Iterator<Item = &'a Arc<Task>> {
     // A task that started before it was bound does not list the volume.
     let was_adopted = move |task: &Task| {
         let (binding, service, node) =
@@ -246,13 +199,13 @@ pub(crate) fn tasks_using<'a>(
 }
 
 /// Returns the replicas of a copy, for a message.
-pub(crate) fn replicas(copy: &BoundCopy) -> String {
+pub fn replicas(copy: &BoundCopy) -> String {
     let names: Vec<String> = copy.replica_names().collect();
     if names.is_empty() { "future replicas".to_owned() } else { names.join(", ") }
 }
 
 /// Returns the name of a task, which is also that of its container.
-pub(crate) fn task_name(view: &View, task: &Task) -> String {
+pub fn task_name(view: &View, task: &Task) -> String {
     let Some(spec) = view.template(task.template_id()) else { return task.id.to_string() };
     match task.node.filter(|_| task.slot == 0) {
         Some(node) => format!("{}.{node}.{}", spec.service_name, task.id),
@@ -260,10 +213,7 @@ pub(crate) fn task_name(view: &View, task: &Task) -> String {
     }
 }
 
-pub(crate) fn node_name(view: &View, node: NodeId) -> String {
+/// Returns the name of a node, or the id of a removed one.
+pub fn node_name(view: &View, node: NodeId) -> String {
     view.node(node).map_or_else(|| node.to_string(), |node| node.name())
-}
-
-pub(crate) fn refusal(message: String) -> Error {
-    Error::new(ErrorKind::FailedPrecondition, message)
 }

@@ -3,13 +3,13 @@
 use model::{FormatVersion, JobSchedule, RestartCondition, Service, ServiceSpec};
 use store::View;
 
-use crate::{Error, ErrorKind};
+use crate::Error;
 
 /// The limit of warnings about labels of swarm-cronjob.
 const LABEL_WARNINGS_MAX: usize = 5;
 
 /// Converts a service of swarm-cronjob to a scheduled job, and refuses options that lack a schedule.
-pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Service>) -> Result<(), Error> {
+pub fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Service>) -> Result<(), Error> {
     let current = current.map(|service| service.requested_spec());
     // Running replicas cannot become a job, and a job with a schedule of its own keeps its defaults.
     let is_convertible = current
@@ -23,14 +23,14 @@ pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Servic
     let is_list = spec.schedule().is_some_and(|schedule| schedule.times.expression().parts().len() != 1);
     if is_list && view.format() < FormatVersion::V7 {
         let text = "a job without exactly one schedule requires format 7: `drover info` shows what the cluster waits for";
-        return Err(Error::new(ErrorKind::FailedPrecondition, text));
+        return Err(Error::Refused(text.to_owned()));
     }
     // An invalid schedule counts as absent, and has an error of its own.
     match spec.labels.extensions().schedule.unused_option.filter(|_| spec.labels.validate().is_ok()) {
         Some(option) => {
             let text =
                 format!("{} has no effect without a schedule: add --schedule, or remove it", option.name);
-            Err(Error::new(ErrorKind::Invalid, text))
+            Err(model::Invalid(text).into())
         }
         None => Ok(()),
     }
@@ -45,7 +45,7 @@ fn is_converted(spec: &ServiceSpec) -> bool {
 }
 
 /// Returns the warnings about a spec as a user has sent it.
-pub(crate) fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
+pub fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
     let current = view.service_by_name(&sent.name).map(|service| &**service);
     let was_scheduled = current.is_some_and(|service| service.spec.schedule().is_some());
     if !was_scheduled && sent.schedule().is_none() && !sent.is_cronjob() {

@@ -9,12 +9,12 @@ use crate::volume_binding::{nodes_with_files, replicas};
 use crate::volume_name::VolumeName;
 
 /// Describes each volume whose replicas use the copy of this node, and what they start on without the node.
-pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
+pub fn describe(view: &View, node: &Node) -> Vec<String> {
     describe_with_replicas(view, node).into_iter().map(|(text, _)| text).collect()
 }
 
 /// Returns these descriptions, each with the replicas that it is about.
-pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
+pub fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
     describe_copies(view, node, &used_copies(view, node))
 }
 
@@ -106,7 +106,7 @@ fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
 }
 
 /// Returns the changes that remove a node from all bindings but those of host directories in use, whose replicas wait.
-pub(crate) fn release(view: &View, node: &Node) -> Vec<Change> {
+pub fn release(view: &View, node: &Node) -> Vec<Change> {
     let bindings = view
         .volume_bindings()
         .filter(|binding| binding.copies.contains_key(&node.id) || binding.obsolete.contains_key(&node.id));
