@@ -375,7 +375,7 @@ pub(crate) fn sync(dir: &Path) -> Result<(), Error> {
 }
 
 /// Returns the stamp of the directory with the files of a volume. With mount options, the files are elsewhere.
-fn stamp(volume: &Volume) -> Option<String> {
+pub(crate) fn stamp(volume: &Volume) -> Option<String> {
     volume.options.is_empty().then(|| identity::stamp(&volume.mount_point)).flatten()
 }
 

@@ -46,6 +46,8 @@ pub(crate) struct VolumeEntry {
     pub users: BTreeMap<String, Access>,
     /// What its directory contained when it was last examined; `None` if the directory has vanished.
     pub content: Option<VolumeContent>,
+    /// The [stamp](identity::stamp) of that directory at that time.
+    stamp: Option<String>,
     /// Random, so that no value is repeated after a restart.
     pub generation: u128,
     /// Held while the volume is mounted, unmounted or populated.
@@ -63,6 +65,13 @@ impl VolumeEntry {
             return Err(Error::NotFound { name: self.volume.name.clone() });
         }
         Ok(())
+    }
+
+    fn is_unsettled(&self) -> bool {
+        let lacks_files = self.report().is_none_or(|report| report.content == VolumeContent::Empty);
+        // Containers keep the directory that they have mounted.
+        let is_replaced = || self.users.is_empty() && self.stamp != disk::stamp(&self.volume);
+        !self.volume.is_anonymous() && (lacks_files || self.volume.id.is_none() || is_replaced())
     }
 
     fn state(&self) -> VolumeState {
@@ -142,21 +151,18 @@ impl Volumes {
     }
 
     /// Examines the volumes that other programs may have changed in a way that matters to the cluster: empty ones,
-    /// vanished ones, and those without an id. To be called every few seconds.
+    /// vanished ones, those without an id, and those that a mount has brought or covered. To be called every few seconds.
     pub fn refresh(&self) {
-        let is_unsettled = |entry: &&VolumeEntry| {
-            let is_empty = entry.report().map(|report| report.content == VolumeContent::Empty);
-            !entry.volume.is_anonymous() && (is_empty.unwrap_or(true) || entry.volume.id.is_none())
-        };
-        let names: Vec<String> = self
-            .lock()
-            .volumes
-            .values()
-            .filter(is_unsettled)
-            .map(|entry| entry.volume.name.clone())
-            .collect();
+        // This loads the volumes of a disk that was mounted after the start.
+        if let Err(error) = self.unreadable() {
+            tracing::debug!(%error, "failed to look for new volumes");
+        }
+        let names = Vec::from_iter(self.lock().volumes.keys().cloned());
         for name in names {
-            self.lock().examine(&name);
+            let mut state = self.lock();
+            if state.volumes.get(&name).is_some_and(VolumeEntry::is_unsettled) {
+                state.examine(&name);
+            }
         }
     }
 
@@ -290,7 +296,8 @@ impl State {
     pub(crate) fn insert_new(&mut self, volume: Volume) {
         let name = volume.name.clone();
         let (users, mount_lock) = (BTreeMap::new(), Arc::default());
-        let entry = VolumeEntry { volume, users, content: None, generation: rand::random(), mount_lock };
+        let entry =
+            VolumeEntry { volume, users, content: None, stamp: None, generation: rand::random(), mount_lock };
         self.volumes.insert(name.clone(), entry);
         self.examine(&name);
         self.report(&name, Priority::Ordinary);
@@ -299,6 +306,7 @@ impl State {
     /// Reads the id and the kind of content of a volume from disk, and publishes them.
     pub(crate) fn examine(&mut self, name: &str) {
         let Some(entry) = self.volumes.get_mut(name) else { return };
+        entry.stamp = disk::stamp(&entry.volume);
         entry.content = self.disk.content(name);
         let id = entry.content.map_or(Ok(None), |content| self.disk.identify(&entry.volume, content));
         entry.volume.id = id.unwrap_or_else(|error| {

@@ -208,6 +208,43 @@ fn copy_has_no_acl_that_the_original_lacks() {
 }
 
 #[test]
+fn volume_whose_disk_is_mounted_after_the_start_is_reported_with_its_id() {
+    for directory in ["volumes", "volumes/data"] {
+        let host = Host::new();
+        let (mount_point, disk) = (host.path(directory), host.path("disk"));
+        let id = create(&host.open(), "data", "a=1").id;
+        fs::rename(&mount_point, &disk).unwrap();
+        fs::create_dir(&mount_point).unwrap();
+        let volumes = host.open();
+        assert_eq!(reported(&volumes), "", "{directory}");
+
+        mount(Some(&disk), &mount_point, None::<&str>, MsFlags::MS_BIND, None::<&str>).unwrap();
+        volumes.refresh();
+
+        assert_eq!((reported(&volumes).as_str(), reported_id(&volumes, "data")), ("data:Files", id));
+    }
+}
+
+#[test]
+fn disk_that_covers_older_files_after_the_start_gets_its_id_back() {
+    let host = Host::new();
+    let (data, disk) = (create(&host.open(), "data", "old=1").mount_point, host.path("disk"));
+    fs::create_dir(&disk).unwrap();
+    fs::write(disk.join("new"), "2").unwrap();
+    let mount_disk = || mount(Some(&disk), &data, None::<&str>, MsFlags::MS_BIND, None::<&str>).unwrap();
+    mount_disk();
+    let id = reported_id(&host.open(), "data");
+    umount2(&data, MntFlags::MNT_DETACH).unwrap();
+    let volumes = host.open();
+    assert_ne!(reported_id(&volumes, "data"), id);
+
+    mount_disk();
+    volumes.refresh();
+
+    assert_eq!(reported_id(&volumes, "data"), id);
+}
+
+#[test]
 fn volume_is_reported_as_empty_only_without_files_and_users() {
     let host = Host::new();
     let volumes = host.open();
