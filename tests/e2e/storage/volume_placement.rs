@@ -138,7 +138,7 @@ fn replica_leaves_its_data_only_by_force() {
         || eventually("exec succeeds", || lab.docker("m1", "exec db.1 cat /data/file").into_result()).0;
     lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file && sync'").success();
     lab.docker(second, "run --rm -v data:/data busybox sh -c 'echo namesake > /data/file'").success();
-    let data = "volume data has the data of db.1, which would then start on";
+    let data = "volume data has the data of db.1, which would then wait";
     lab.docker("m1", &format!("node rm {first}")).fails_with(&["is not down", data]);
     lab.drover("m1", &format!("volume bind data {second} --force")).fails_with(&["is in use on node"]);
 
@@ -157,8 +157,11 @@ fn replica_leaves_its_data_only_by_force() {
     assert_eq!((node_of(&service), read()), (second.to_owned(), "namesake".to_owned()));
 
     let removed = lab.drover("m1", &format!("node rm --force {second}"));
-    let warning = format!("data is left behind on node {second}: {data} the copy on node {first}");
+    let warning = format!("data is left behind on node {second}: {data}");
     assert!(removed.is_success() && removed.stderr.contains(&warning), "{}", removed.stderr);
+    service.wait_for_error("the node of its volume data was removed");
+    lab.drover("m1", "volume ls --all-nodes").prints(&["lost", "db.1"]);
+    lab.drover("m1", &format!("volume bind data {first} --force")).success();
     assert_eq!((node_of(&service), read()), (first, "kept".to_owned()));
 
     lab.drover("m1", "service update --detach --replicas 0 --constraint-rm node.role==worker db").success();

@@ -325,7 +325,7 @@ components:
         ID: {type: string, description: Empty if the node has not reported one.}
         Node: {type: string, description: The name of the node.}
         NodeID: {type: string}
-        NodeState: {type: string, description: 'The state of the node, such as `ready` or `down`.'}
+        NodeState: {type: string, description: 'The state of the node, such as `ready` or `down`, or `removed`. `Node` then is its id.'}
         Status: {type: string, enum: [bound, pending, lost, unbound, empty, unfinished move, mount options]}
         Replicas: {type: array, items: {type: string}, description: 'The replicas that use the copy, such as `db.1`.'}
 

@@ -88,7 +88,7 @@ impl DryRun {
             let warning = format!("data would be left behind on node {}: {volume}", node.name());
             warnings.extend(replicas.into_keys().map(|service| (service, warning.clone())));
         }
-        let changes = [node::removal(view, node, now), volume_release::release(view, node)].concat();
+        let changes = node::removal(view, node, now);
         self.apply(changes).map(|()| warnings)
     }
 

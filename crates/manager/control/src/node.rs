@@ -33,8 +33,8 @@ impl Control {
         updated.await.map(|_| ())
     }
 
-    /// Removes a node. Its tasks become orphaned, its bound copies are released, and its certificate is revoked on every
-    /// manager. Returns warnings that name the data which is left behind.
+    /// Removes a node. Its tasks become orphaned, and its certificate is revoked on every manager. Replicas stay bound
+    /// to its copies. Returns warnings that name the data which is left behind.
     pub async fn remove_node(&self, name: &str, force: bool) -> Result<Vec<String>, Error> {
         let members = self.proposer.status().members;
         let now = (self.clock)();
@@ -48,7 +48,7 @@ impl Control {
             }
             let warn = |volume| format!("data is left behind on node {}: {volume}", node.name());
             warnings = volumes.iter().map(warn).collect();
-            Ok::<_, Error>([removal(view, node, now), volume_release::release(view, node)].concat())
+            Ok::<_, Error>(removal(view, node, now))
         };
         self.proposer.update(decide).await?;
         Ok(warnings)
@@ -126,6 +126,7 @@ fn namesake_remedy(view: &View, node: &Node) -> Option<String> {
 /// Returns the changes that remove a node, orphan its tasks and revoke its certificate.
 pub(crate) fn removal(view: &View, node: &Node, now: model::Timestamp) -> Vec<Change> {
     let mut changes = orphaned(view, node.id, now);
+    changes.extend(volume_release::cancel_moves(view, node.id));
     if let Some(cluster) = view.cluster() {
         let mut cluster = (**cluster).clone();
         cluster.record_removed_node(node.id, now);

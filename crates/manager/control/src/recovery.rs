@@ -126,10 +126,8 @@ impl Control {
         let ids: Vec<NodeId> = lost_nodes(&self.view()).iter().map(|node| node.id).collect();
         for id in ids {
             let decide = |view: &View| {
-                let changes = view.node(id).filter(|node| is_replaced(view, node)).map(|node| {
-                    [crate::node::removal(view, node, (self.clock)()), volume_release::release(view, node)]
-                        .concat()
-                });
+                let replaced = view.node(id).filter(|node| is_replaced(view, node));
+                let changes = replaced.map(|node| crate::node::removal(view, node, (self.clock)()));
                 Ok::<_, Error>(changes.unwrap_or_default())
             };
             self.proposer.update(decide).await?;

@@ -38,6 +38,19 @@ pub(crate) fn release_id(operation: &VolumeOperation) -> ReleaseId {
     ReleaseId::from_bits(operation.id.bits().reverse_bits())
 }
 
+/// Returns the volumes that a batch restores from dumps, and those that were saved with them.
+pub(crate) fn volumes_with_dumps(batch: &[Arc<VolumeOperation>]) -> Vec<String> {
+    let mut names = Vec::new();
+    for operation in batch {
+        if let VolumeAction::Restore(restore) = &operation.action
+            && restore.volumes.iter().any(|volume| volume.dump_service.is_some())
+        {
+            names.extend(restore.volumes.iter().map(|volume| volume.name.clone()));
+        }
+    }
+    names
+}
+
 /// Returns the changes that remove the services that a batch has created to load dumps, and that unbind their empty volumes.
 ///
 /// There are none once another release has followed, be it that of all services or one of a user.

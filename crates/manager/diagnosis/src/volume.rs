@@ -17,9 +17,9 @@ use crate::replicas::Replicas;
 const DUPLICATE_DELAY: Duration = Duration::from_secs(10);
 
 /// A bound copy that its replica cannot use.
-struct UnavailableCopy<'a> {
+struct UnavailableCopy {
     volume: String,
-    node: &'a Node,
+    node: NodeId,
     is_lost: bool,
 }
 
@@ -29,28 +29,82 @@ pub(crate) fn extract_unavailable(
     waiting: &mut Vec<&Task>,
     now: Timestamp,
 ) -> Vec<Detected> {
-    let mut by_node: BTreeMap<NodeId, (UnavailableCopy<'_>, Vec<&Task>)> = BTreeMap::new();
+    let mut by_node: BTreeMap<NodeId, (UnavailableCopy, Vec<&Task>)> = BTreeMap::new();
     waiting.retain(|task| {
         let Some(copy) = unavailable_copy(replicas, task) else { return true };
-        by_node.entry(copy.node.id).or_insert((copy, Vec::new())).1.push(*task);
+        by_node.entry(copy.node).or_insert((copy, Vec::new())).1.push(*task);
         false
     });
     by_node.values().map(|(copy, tasks)| problem(replicas, copy, tasks, now)).collect()
 }
 
-fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<UnavailableCopy<'a>> {
+fn unavailable_copy(replicas: &Replicas<'_>, task: &Task) -> Option<UnavailableCopy> {
     let (view, spec) = (replicas.view, &replicas.service.spec);
     let template = view.template(task.template_id()).filter(|_| view.binds_replicas(spec))?;
     scheduler::binding_names(view, spec, template, task.slot).into_iter().find_map(|volume| {
         let binding = view.volume_binding(&volume)?;
-        let node = view.node(binding.node_of(&spec.name, if spec.mode.is_job() { 0 } else { task.slot })?)?;
-        let is_lost = binding.copies.get(&node.id)?.is_lost(&volume, node);
-        (is_lost || !scheduler::is_available(node)).then_some(UnavailableCopy { volume, node, is_lost })
+        let own = binding.node_of(&spec.name, if spec.mode.is_job() { 0 } else { task.slot });
+        // A renamed service or a new slot waits for the data of a removed node too.
+        let are_all_removed = binding.copies.keys().all(|node| view.node(*node).is_none());
+        let id = own.or_else(|| binding.copies.keys().next().copied().filter(|_| are_all_removed))?;
+        let Some(node) = view.node(id) else {
+            return Some(UnavailableCopy { volume, node: id, is_lost: true });
+        };
+        let is_lost = binding.copies.get(&id)?.is_lost(&volume, node);
+        (is_lost || !scheduler::is_available(node)).then_some(UnavailableCopy { volume, node: id, is_lost })
     })
 }
 
-fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task], now: Timestamp) -> Detected {
-    let (UnavailableCopy { volume, node, is_lost }, name) = (copy, copy.node.name());
+fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy, tasks: &[&Task], now: Timestamp) -> Detected {
+    let (view, volume) = (replicas.view, &copy.volume);
+    let node = view.node(copy.node);
+    let (cause, remedy) = match node {
+        Some(node) => describe_unavailable(view, copy, node, now),
+        None => describe_removed(view, copy, now),
+    };
+    replicas
+        .problem(Kind::VolumeUnavailable, replicas.severity(tasks), cause, remedy)
+        .key(copy.node)
+        .evidence([replicas.affected(tasks)])
+        .related([Object::new(ObjectKind::Volume, volume, volume)])
+        .related(node.map(|node| Object::node(node)))
+}
+
+/// Returns the cause and the remedy for a copy whose node has been removed.
+fn describe_removed(view: &View, copy: &UnavailableCopy, now: Timestamp) -> (String, Remedy) {
+    let UnavailableCopy { volume, node, is_lost: _ } = copy;
+    let cause =
+        format!("the data of {} is on node {node}, which was removed", model::describe_binding(volume));
+    let restore = crate::backup::restore_advice(view, volume, *node, now)
+        .unwrap_or_else(|| format!("{}, and choose it with `volume bind`", manual_restore(volume)));
+    let rejoin = match model::is_host_directory(volume) {
+        true => "",
+        false => "let its host join again, and the replica returns with its data. If that is lost, ",
+    };
+    let has_several = view.volume_binding(volume).is_some_and(|binding| binding.copies.len() > 1);
+    let from = if has_several { format!(" --from {node}") } else { String::new() };
+    let mut remedy = Remedy::advice(format!(
+        "{rejoin}{restore}. To start without that data, use `volume bind {volume} NODE{from} --force`"
+    ));
+    remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
+    (cause, remedy)
+}
+
+fn manual_restore(volume: &str) -> &'static str {
+    match model::is_host_directory(volume) {
+        true => "restore the directory on another node",
+        false => "restore a backup with `volume import`",
+    }
+}
+
+/// Returns the cause and the remedy for a copy that its node has lost, or whose node takes no tasks.
+fn describe_unavailable(
+    view: &View,
+    copy: &UnavailableCopy,
+    node: &Node,
+    now: Timestamp,
+) -> (String, Remedy) {
+    let (UnavailableCopy { volume, node: _, is_lost }, name) = (copy, node.name());
     let (cause, mut remedy) = match restore_node(node).filter(|_| !is_lost) {
         Some(remedy) => (
             format!(
@@ -62,7 +116,7 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
         ),
         None => (
             format!("its copy of volume {volume} is gone from {name}"),
-            Remedy::advice(format!("bring back its directory or disk on {name}, and restart that daemon")),
+            Remedy::advice(format!("bring back its directory or disk on {name}")),
         ),
     };
     remedy.text += "; the replica then returns with its data";
@@ -71,25 +125,16 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
     }
     // A node that is only drained or paused still has the data.
     let may_be_lost = *is_lost || node.status.state != NodeState::Ready;
-    if let Some(advice) =
-        crate::backup::restore_advice(replicas.view, volume, node.id, now).filter(|_| may_be_lost)
-    {
+    if let Some(advice) = crate::backup::restore_advice(view, volume, node.id, now).filter(|_| may_be_lost) {
         remedy.text += &format!(". If that is lost, {advice}");
         remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
     } else if remedy.proposal.is_none() {
-        let restore = match model::is_host_directory(volume) {
-            true => "restore the directory on another node",
-            false => "restore a backup with `volume import`",
-        };
+        let restore = manual_restore(volume);
         remedy.text += &format!(". If that is lost, {restore}, and choose it with `volume bind`");
-        let risk = "without a backup, removing the node or binding the volume by force would start the replica without its data";
+        let risk = "without a backup, binding the volume by force would start the replica without its data";
         remedy.risk = Some(risk.to_owned());
     }
-    replicas
-        .problem(Kind::VolumeUnavailable, replicas.severity(tasks), cause, remedy)
-        .key(node.id)
-        .evidence([replicas.affected(tasks)])
-        .related([Object::new(ObjectKind::Volume, volume, volume), Object::node(node)])
+    (cause, remedy)
 }
 
 pub(crate) fn unavailability(node: &Node) -> &'static str {

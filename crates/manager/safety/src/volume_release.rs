@@ -1,14 +1,15 @@
-//! The volumes that replicas leave behind when their node is removed.
+//! The data of a node that is removed. Its bindings stay until a user restores or discards that data.
 
 use std::collections::BTreeMap;
 
-use model::{BoundCopy, Node, NodeVolume, VolumeContent};
+use model::{BoundCopy, Node, NodeId, NodeVolume, VolumeContent};
 use store::{Change, Key, View};
 
-use crate::volume_binding::{nodes_with_files, replicas};
+use crate::Error;
+use crate::volume_binding::{check_idle, nodes_with_files, replicas};
 use crate::volume_name::VolumeName;
 
-/// Describes each volume whose replicas use the copy of this node, and what they start on without the node.
+/// Describes each volume whose replicas use the copy of this node, and what they do without the node.
 pub fn describe(view: &View, node: &Node) -> Vec<String> {
     describe_with_replicas(view, node).into_iter().map(|(text, _)| text).collect()
 }
@@ -47,19 +48,10 @@ fn describe_copies(
     copies.iter().map(|(name, copy)| (describe(name, copy), copy.replicas.clone())).collect()
 }
 
-/// Describes what replicas do that have lost their binding.
+/// Describes what the replicas of a copy do without its node.
 fn fallback(view: &View, name: &str, node: &Node) -> String {
-    if model::is_host_directory(name) {
-        return format!("would then wait for `drover volume bind {name} NODE --force`");
-    }
-    if let Some(binding) = view.volume_binding(name) {
-        let mut remaining = (**binding).clone();
-        remaining.release(node.id);
-        if remaining.displaced != binding.displaced {
-            return "would then start without it, on a node that has no other replica's copy".to_owned();
-        } else if !remaining.copies.is_empty() {
-            return "would then start without it, and may share the copy of another replica".to_owned();
-        }
+    if view.volume_binding(name).is_some() {
+        return "would then wait until that data is restored or discarded".to_owned();
     }
     let others = nodes_with_files(view, name).filter(|other| other.id != node.id);
     let is_filled = |mount: &model::Mount| mount.source == name && mount.initial_archive().is_some();
@@ -105,26 +97,39 @@ fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     copies
 }
 
-/// Returns the changes that remove a node from all bindings but those of host directories in use, whose replicas wait.
-pub fn release(view: &View, node: &Node) -> Vec<Change> {
-    let bindings = view
-        .volume_bindings()
-        .filter(|binding| binding.copies.contains_key(&node.id) || binding.obsolete.contains_key(&node.id));
-    bindings
-        .filter(|binding| {
-            !binding.copies.get(&node.id).is_some_and(|copy| view.is_directory_in_use(&binding.name, copy))
-        })
-        .map(|binding| {
-            let mut binding = (**binding).clone();
-            binding.obsolete.remove(&node.id);
-            if binding.release(node.id) {
-                // What a move has left on other nodes may now be the only copy of the data.
-                binding.obsolete.clear();
-            }
-            match binding.copies.is_empty() {
-                true => Change::Delete(Key::VolumeBinding(binding.id), binding.meta.version),
-                false => Change::Put(binding.into()),
-            }
-        })
-        .collect()
+/// Returns the changes that cancel the unfinished moves from and to a node that is removed.
+pub fn cancel_moves(view: &View, node: NodeId) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for stored in view.volume_bindings().filter(|binding| !binding.obsolete.is_empty()) {
+        let mut binding = (**stored).clone();
+        binding.obsolete.remove(&node);
+        if binding.copies.contains_key(&node) {
+            // What a move has left on other nodes may now be the only copy of the data.
+            binding.obsolete.clear();
+        }
+        if binding != **stored {
+            changes.push(Change::Put(binding.into()));
+        }
+    }
+    changes
+}
+
+/// Returns the change that gives up the copies of a volume or host directory on removed nodes, or on one of them.
+/// There is none without such a copy.
+pub fn discard(view: &View, name: &str, only: Option<NodeId>) -> Result<Option<Change>, Error> {
+    let Some(stored) = view.volume_binding(name) else { return Ok(None) };
+    let mut binding = (**stored).clone();
+    for &node in stored.copies.keys() {
+        if view.node(node).is_none() && only.is_none_or(|only| only == node) {
+            binding.release(node);
+        }
+    }
+    if binding == **stored {
+        return Ok(None);
+    }
+    check_idle(view, name)?;
+    Ok(Some(match binding.copies.is_empty() {
+        true => Change::Delete(Key::VolumeBinding(binding.id), binding.meta.version),
+        false => Change::Put(binding.into()),
+    }))
 }

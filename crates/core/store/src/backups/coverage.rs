@@ -113,6 +113,10 @@ fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
                 continue;
             }
             let users = Users::of(view, &binding.name, node, copy);
+            // No backup could succeed, and no service waits for one to be restored.
+            if view.node(node).is_none() && !copy.replicas.keys().any(|service| users.contains(service)) {
+                continue;
+            }
             let (name, stack, options) = (binding.name.clone(), users.stack(), users.options());
             let is_enabled = options.is_enabled != Some(false);
             let Some(id) = id.filter(|_| is_enabled) else {

@@ -101,6 +101,7 @@ fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_data
         (database, &[MOVED, "service app x0", "app.1 shutdown", "service app"], "a"),
         (database, &[MOVED, "remove app", "pass 9s", "service app v2", "node a down"], "-"),
         (database, &["node a down", "remove node a"], "b"),
+        (database, &[MOVED, "node a down", "remove node a"], "-"),
         (database, &["service app v2 drover.anonymous_volumes=disposable"], "b"),
     ] {
         let cluster = format!("cluster | app : 1→a running {mounts}");

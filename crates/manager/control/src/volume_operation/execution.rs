@@ -114,6 +114,12 @@ impl Execution {
         }
         self.report(CutoverStep::new(stack, "creating the services"));
         let saved = self.backups.read_state(backup).await?;
+        if !dump_services.is_empty() {
+            // These services have to run before their dumps are loaded, so they cannot wait for a removed node.
+            for name in stack_restore::volumes_with_dumps(&self.batch(&view, operation)) {
+                self.control.discard_removed_copies(&name, None).await?;
+            }
+        }
         self.control.restore_stack(&saved, stack, dump_services, id).await
     }
 

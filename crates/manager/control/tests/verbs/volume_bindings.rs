@@ -84,28 +84,52 @@ async fn one_of_several_bound_copies_is_chosen_and_none_is_left_while_in_use() {
 }
 
 #[tokio::test]
-async fn removing_a_node_with_a_bound_copy_needs_force_and_states_the_consequences() {
-    for (cluster, consequence) in [
-        ("node a down volume=data", "start on an empty volume"),
-        ("node a volume=data", "start on an empty volume"),
-        ("node a down volume=data | node b volume=data", "start on the copy on node b"),
-        (
-            "node a down volume=data | node b volume=data | node c volume=data",
-            "wait until `drover volume bind data NODE` chooses one of b, c",
-        ),
-    ] {
+async fn removing_a_node_with_a_bound_copy_needs_force_and_keeps_the_binding() {
+    for cluster in
+        ["node a down volume=data", "node a volume=data", "node a down volume=data | node b volume=data"]
+    {
         let nodes = Nodes::new(cluster).await;
         nodes.place(1, "a").await;
+        let before = nodes.binding();
 
         let refused = nodes.cluster.control.remove_node("a", false).await.unwrap_err();
-        let index = nodes.cluster.view().index();
         let warnings = nodes.cluster.control.remove_node("a", true).await.unwrap();
 
-        let volume = format!("volume data has the data of db.1, which would then {consequence}");
-        assert!(refused.message.contains(&volume) && refused.message.ends_with("--force"), "{refused}");
+        let volume = "volume data has the data of db.1, which would then wait until that data is restored or discarded";
+        assert!(refused.message.contains(volume) && refused.message.ends_with("--force"), "{refused}");
         assert_eq!(warnings, [format!("data is left behind on node a: {volume}")]);
-        assert_eq!((nodes.binding(), nodes.cluster.view().index()), (None, index + 1));
+        assert_eq!(nodes.binding(), before);
     }
+}
+
+#[tokio::test]
+async fn copy_of_a_removed_node_is_left_only_by_force() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+    nodes.place(1, "a").await;
+    nodes.cluster.control.remove_node("a", true).await.unwrap();
+
+    let refused = bind(&nodes, "b").await.unwrap_err();
+    bind(&nodes, &format!("b from={} force", id("a"))).await.unwrap();
+
+    assert!(refused.message.contains("needs --force: the data of db.1"), "{refused}");
+    assert_eq!(nodes.describe(), "removed=a | b=b db.1");
+}
+
+#[tokio::test]
+async fn only_copies_of_removed_nodes_are_discarded() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+    let control = &nodes.cluster.control;
+    nodes.place(1, "a").await;
+    nodes.place(2, "b").await;
+    control.remove_node("a", true).await.unwrap();
+
+    assert!(!control.discard_removed_copies(NAME, Some(id("b"))).await.unwrap());
+    assert!(control.discard_removed_copies(NAME, None).await.unwrap());
+    assert_eq!(nodes.describe(), "removed=a | b=b db.2");
+    control.remove_node("b", true).await.unwrap();
+    assert!(control.discard_removed_copies(NAME, Some(id("b"))).await.unwrap());
+
+    assert_eq!(nodes.binding(), None);
 }
 
 #[tokio::test]

@@ -151,6 +151,31 @@ fn lost_node_or_copy_gets_its_backup_with_the_age() {
 }
 
 #[test]
+fn removed_node_gets_the_remedies_that_restore_and_discard_its_data() {
+    for service in ["db", "renamed"] {
+        let text = format!("node b | bound data a:x=db.1 | {service} volume=data : 1 pending err=no");
+        let mut view = with_target(&text, TargetAccess::ReadWrite);
+        put(&mut view, saved(data(), 3));
+
+        let problem = find(&view, Kind::VolumeUnavailable).unwrap();
+
+        assert!(problem.cause.ends_with("which was removed"), "{problem:?}");
+        for remedy in ["join again", "`volume restore`", "`volume bind data NODE --force`"] {
+            assert!(problem.remedy.text.contains(remedy), "{problem:?}");
+        }
+    }
+}
+
+#[test]
+fn copy_of_a_removed_node_fails_backups_only_while_a_service_uses_it() {
+    for (service, group_count) in [("db volume=data", 1), ("other", 0)] {
+        let view = with_target(&format!("node b | bound data a:x=db.1 | {service}"), TargetAccess::ReadWrite);
+
+        assert_eq!(Coverage::of(&view).groups.len(), group_count, "{service}");
+    }
+}
+
+#[test]
 fn node_from_before_a_restore_is_not_to_be_started() {
     let mut view = with_target("node a down | node b", TargetAccess::Restored);
     let mut cluster = Cluster::clone(view.cluster().unwrap());

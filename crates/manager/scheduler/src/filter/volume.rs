@@ -48,6 +48,9 @@ impl Filter for Volumes {
 /// Returns the reason why a task can run on no node until a user decides on its data.
 pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Option<String> {
     volumes.iter().find_map(|VolumeRequirement { name, location }| match location {
+        Location::Lost(node) if view.node(*node).is_none() => {
+            Some(format!("the node of its {} was removed", model::describe_binding(name)))
+        }
         Location::Lost(node) => {
             Some(format!("its copy of volume {name} is gone from {}", names(view, &[*node].into())))
         }
@@ -71,10 +74,14 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
         Location::Copies(nodes) if model::is_host_directory(name) => {
             explain_directory(view, name, nodes, node, &bind)
         }
+        Location::Lost(lost) if view.node(*lost).is_none() => Reason::new(
+            format!("lacks the data of {}, whose node was removed", model::describe_binding(name)),
+            format!("restore that data here, or give it up with {bind}"),
+        ),
         Location::Lost(lost) if *lost == node.id => Reason::new(
             format!("no longer has the copy of volume {name} that the replica used"),
             format!(
-                "bring back its directory or disk and restart its daemon, or import a backup there; {bind} gives up \
+                "bring back its directory or disk, or import a backup there; {bind} gives up \
                  the former copy, and starts on {substitute}"
             ),
         ),
@@ -137,12 +144,6 @@ fn explain_beside(view: &View, other: &str, owner: NodeId) -> Reason {
 
 fn explain_directory(view: &View, path: &str, bound: &BTreeSet<NodeId>, node: &Node, bind: &str) -> Reason {
     let (here, owners) = (node.name(), names(view, bound));
-    if bound.iter().all(|id| view.node(*id).is_none()) {
-        return Reason::new(
-            format!("lacks the data of directory {path}, whose node was removed"),
-            format!("restore the directory on {here}, and use {bind}"),
-        );
-    }
     Reason::new(
         format!("lacks the data of directory {path}, which is on {owners}"),
         format!("keep the replica on {owners}, or stop it, copy the directory to {here}, and use {bind}"),

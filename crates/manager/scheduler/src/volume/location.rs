@@ -29,7 +29,7 @@ pub(crate) enum Location {
     Apart(BTreeSet<NodeId>),
     /// Another file system, which these nodes mount under this name. It is not bound.
     Mounted(BTreeSet<NodeId>),
-    /// The bound copy has vanished from this node.
+    /// The bound copy has vanished from this node, or the node has been removed.
     Lost(NodeId),
     /// One of these nodes, of which a user has to choose.
     Ambiguous(BTreeSet<NodeId>),
@@ -192,8 +192,8 @@ impl Query<'_> {
     }
 
     fn is_lost(&self, binding: &VolumeBinding, node: NodeId) -> bool {
-        let copy = binding.copies.get(&node).zip(self.view.node(node));
-        copy.is_some_and(|(copy, node)| copy.is_lost(self.name, node))
+        let Some(copy) = binding.copies.get(&node) else { return false };
+        self.view.node(node).is_none_or(|node| copy.is_lost(self.name, node))
     }
 
     fn locate_unbound(&self) -> Location {

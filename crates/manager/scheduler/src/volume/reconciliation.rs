@@ -36,12 +36,10 @@ fn reconcile(
         if !touched.has_any_node() && !depends_on_tasks() {
             continue;
         }
-        // Another node may have an empty directory at the path, so the replicas wait for `volume bind`.
-        if view.node(node).is_none() && view.is_directory_in_use(&binding.name, copy) {
-            continue;
-        }
-        let next =
-            view.node(node).and_then(|node| next_state(view, node, &binding.name, copy.state, progress));
+        let next = match view.node(node) {
+            Some(node) => next_state(view, node, &binding.name, copy.state, progress),
+            None => next_state_without_node(view, node, &binding.name, copy.state, progress),
+        };
         if next != Some((node, copy.state)) {
             let changed = changed.get_or_insert_with(|| binding.clone());
             match next {
@@ -87,6 +85,25 @@ fn next_state(
         (CopyState::Pending, None) => progress.state(node.id, name)?,
     };
     Some((node.id, next))
+}
+
+/// Like [`next_state`], for a node that has been removed. Its copy stays bound, and follows a host that brings it back.
+fn next_state_without_node(
+    view: &View,
+    removed: NodeId,
+    name: &str,
+    state: CopyState,
+    progress: &mut CreationProgress<'_>,
+) -> Option<(NodeId, CopyState)> {
+    match state {
+        CopyState::Pending => Some((removed, progress.state(removed, name)?)),
+        CopyState::Created(None) => Some((removed, state)),
+        CopyState::Created(Some(id)) => {
+            let has_copy = |node: &Node| node.volume(name).is_some_and(|volume| volume.id == Some(id));
+            let owner = view.nodes().find(|node| node.status.state != NodeState::Down && has_copy(node));
+            Some((owner.map_or(removed, |node| node.id), state))
+        }
+    }
 }
 
 fn was_removed(node: &Node, state: CopyState) -> bool {

@@ -186,9 +186,10 @@ fn new_replica_does_not_take_the_place_of_one_that_restarts() {
 fn replica_whose_own_copy_was_released_never_shares_that_of_a_sibling() {
     scenario(
         plan,
-        "node a volume=data:x | bound data a:x=db.1 b:y=db.2 | db x2 volume=data : 1→a running, 2 pending",
+        "node a volume=data:x | node b drain removed=y | bound data a:x=db.1 b:y=db.2 \
+         | db x2 volume=data : 1→a running, 2 pending",
         &[
-            ("", "bound data a:x=db.1 | db.2 (no suitable node (missing volume on 1 node))"),
+            ("", &format!("bound data a:x=db.1 | db.2 {WAITS_FOR_NODE}")),
             ("node c", "db.2→c | bound data a:x=db.1 c=db.2"),
         ],
     );
@@ -196,7 +197,7 @@ fn replica_whose_own_copy_was_released_never_shares_that_of_a_sibling() {
 
 #[test]
 fn replica_stays_apart_although_another_service_ran_while_its_own_was_removed() {
-    let cluster = "node a volume=data:x | bound data a:x=db.1 b:y=db.2 | backup volume=data : 1 pending";
+    let cluster = "node a volume=data:x | node b removed=y | bound data a:x=db.1 b:y=db.2 | backup volume=data : 1 pending";
     let mut cluster = testkit::TestCluster::parse(cluster);
 
     cluster.run_stage(plan);
@@ -209,7 +210,7 @@ fn replica_stays_apart_although_another_service_ran_while_its_own_was_removed() 
 #[test]
 fn only_replica_does_not_take_the_copy_of_a_slot_that_was_scaled_down() {
     plans(
-        "node b volume=data:y | node c | bound data a:x=db.1 b:y=db.2 | db volume=data : 1 pending",
+        "node a drain removed=x | node b volume=data:y | node c | bound data a:x=db.1 b:y=db.2 | db volume=data : 1 pending",
         "db.1→c | bound data b:y=db.2 c=db.1",
     );
 }
@@ -314,7 +315,31 @@ fn id_is_learned_and_a_removal_releases_the_copy() {
             ("node a removed=x empty=data:y", "-bound data a:x=db.1"),
         ],
     );
-    plans("node b | bound data a:x=db.1", "-bound data a:x=db.1");
+}
+
+#[test]
+fn replica_waits_for_the_copy_of_a_removed_node_until_a_host_brings_it_back() {
+    for (other, service) in [("node b", "db"), ("node b volume=data:y", "db"), ("node b", "renamed")] {
+        plans(
+            &format!("{other} | bound data a:x=db.1 | {service} volume=data : 1 pending"),
+            &format!("{service}.1 (no suitable node (the node of its volume data was removed))"),
+        );
+    }
+    plans("node b | bound data a:x=db.1", "");
+    plans("node b volume=data:x down | bound data a:x=db.1", "");
+    plans(
+        "node b volume=data:x | bound data a:x=db.1 | db volume=data : 1 pending",
+        "db.1→b | bound data b:x=db.1",
+    );
+}
+
+#[test]
+fn removed_node_blocks_no_replica_that_had_no_data_there() {
+    plans("node b | bound data a=db.1", "-bound data a=db.1");
+    plans(
+        "node b volume=data:y | bound data a:x=db.2 b:y=db.1 | db x2 volume=data : 1→b running, 3 pending",
+        "db.3→b | bound data a:x=db.2 b:y=db.1+db.3",
+    );
 }
 
 #[test]
