@@ -60,9 +60,6 @@ pub fn start_operation(cluster: &mut Cluster) {
     let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
     let mut affected = cluster.choose(|host| host.node() == Some(node));
     let is_retired = history::with(|history| history.retired_nodes.contains(&node));
-    let is_last = view
-        .node_ids()
-        .all(|other| other == node || history::with(|history| history.retired_nodes.contains(&other)));
     match cluster.rng.random_range(0..10) {
         0..3 => {
             let is_busy = |id| history::with(|history| history.busy_hosts.contains(&id));
@@ -77,11 +74,7 @@ pub fn start_operation(cluster: &mut Cluster) {
             .on_manager(|control| update(control, node, |spec| spec.availability = Availability::Drain)),
         8 => cluster
             .on_manager(|control| update(control, node, |spec| spec.availability = Availability::Active)),
-        _ if is_last => {}
-        _ => {
-            history::with(|history| history.retired_nodes.insert(node));
-            remove(cluster, node);
-        }
+        _ => retire(cluster, node),
     }
     leave_if_removed(cluster);
     if let Some(id) = affected.filter(|_| cluster.rng.random_ratio(2, 3)) {
@@ -89,6 +82,18 @@ pub fn start_operation(cluster: &mut Cluster) {
         let (before, deadline) = (voter_count(cluster), clock::now() + cluster.millis(0..500));
         cluster.run_while(|cluster| voter_count(cluster) == before && clock::now() < deadline);
         faults::inject_into(cluster, id);
+    }
+}
+
+/// Begins the forced removal of a node, unless all others are being removed.
+pub fn retire(cluster: &mut Cluster, node: NodeId) {
+    let view = history::with(|history| history.latest_view());
+    let is_last = view
+        .node_ids()
+        .all(|other| other == node || history::with(|history| history.retired_nodes.contains(&other)));
+    if !is_last {
+        history::with(|history| history.retired_nodes.insert(node));
+        remove(cluster, node);
     }
 }
 

@@ -59,6 +59,8 @@ impl User {
 #[derive(Default)]
 pub struct Copies {
     copies: BTreeMap<String, VolumeCopy>,
+    /// The copies whose disks are not mounted yet.
+    unmounted: BTreeMap<String, VolumeCopy>,
     removed: Vec<VolumeId>,
     /// The content of the copies that faults have destroyed.
     lost_writes: Vec<Write>,
@@ -108,8 +110,9 @@ impl Copies {
         self.copies.get(name)
     }
 
+    /// Returns `true` if the volume has a write. One that is not mounted counts, unless another has taken its name.
     pub(super) fn has_write(&self, name: &str, write: Write) -> bool {
-        self.get(name).is_some_and(|copy| copy.writes.contains(&write))
+        self.get(name).or(self.unmounted.get(name)).is_some_and(|copy| copy.writes.contains(&write))
     }
 
     /// Returns `true` if the volume has a write, or had it until a fault.
@@ -185,6 +188,18 @@ impl Copies {
     /// Removes a volume as the replacement of its disk does.
     pub(super) fn lose(&mut self, name: &str) {
         self.lost_writes.extend(self.copies.remove(name).into_iter().flat_map(|copy| copy.writes));
+        self.publish();
+    }
+
+    /// Hides a volume, as a start of the host without its disk does.
+    pub(super) fn unmount_disk(&mut self, name: &str) {
+        self.unmounted.extend(self.copies.remove_entry(name));
+        self.publish();
+    }
+
+    /// Brings the hidden volumes back. They cover whatever has been created in their place.
+    pub(super) fn mount_disks(&mut self) {
+        self.copies.append(&mut self.unmounted);
         self.publish();
     }
 

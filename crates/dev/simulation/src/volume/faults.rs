@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::Role;
+use model::{NodeId, Role};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use store::View;
@@ -36,10 +36,14 @@ enum Fault {
     VolumeLoss,
     /// A worker leaves the cluster, and joins it again as a new node.
     Rejoin,
+    /// The host restarts, and the disk of a volume is mounted only after its daemon has started.
+    LateDisk,
+    /// A worker is removed by force. Its host may then join again.
+    ForcedRemoval,
 }
 
 /// The faults, with their relative frequencies.
-const FAULTS: [(Fault, u32); 7] = [
+const FAULTS: [(Fault, u32); 9] = [
     (Fault::General, 8),
     (Fault::DaemonLoss, 2),
     (Fault::Freeze, 1),
@@ -47,6 +51,8 @@ const FAULTS: [(Fault, u32); 7] = [
     (Fault::FencedIsolation, 2),
     (Fault::VolumeLoss, 1),
     (Fault::Rejoin, 1),
+    (Fault::LateDisk, 1),
+    (Fault::ForcedRemoval, 1),
 ];
 
 /// Injects a random fault into a host on which a container has a volume, or else into any.
@@ -67,7 +73,10 @@ pub fn inject(cluster: &mut Cluster) {
             fenced.into_iter().for_each(|id| isolate(cluster, id, FENCED_REPLACEMENT_AFTER));
         }
         Fault::VolumeLoss => lose_volume(cluster, id),
-        Fault::Rejoin => rejoin(cluster, id),
+        Fault::Rejoin if worker_node(cluster, id).is_some() => rejoin(cluster, id),
+        Fault::Rejoin => {}
+        Fault::LateDisk => mount_late(cluster, id),
+        Fault::ForcedRemoval => remove_by_force(cluster, id),
     }
 }
 
@@ -106,12 +115,42 @@ fn is_identified(view: &View, name: &str) -> bool {
         && mounts.all(|volume| volume.id.is_some())
 }
 
-fn rejoin(cluster: &mut Cluster, id: HostId) {
+fn mount_late(cluster: &mut Cluster, id: HostId) {
     let view = history::with(|history| history.latest_view());
-    let node = cluster.host(id).node().and_then(|node| view.node(node));
-    if node.is_none_or(|node| node.role == Role::Manager || node.spec.role == Role::Manager) {
+    let Some(node) = cluster.host(id).node() else { return };
+    let names =
+        with(|volumes| Vec::from_iter(volumes.host(id).users.values().map(|user| user.volume.clone())));
+    let is_bound = |name: &str| view.volume_binding(name).is_some_and(|it| it.copies.contains_key(&node));
+    let Some(name) = names.into_iter().find(|name| is_bound(name) && is_identified(&view, name)) else {
         return;
+    };
+    let (downtime, delay) = (cluster.millis(10..1000), cluster.millis(0..3000));
+    cluster.crash(id, Crash::PowerLoss, downtime);
+    with(|volumes| volumes.host(id).unmount_disk(&name));
+    cluster.run_for(downtime + delay);
+    with(|volumes| volumes.host(id).mount_disks());
+    cluster.host(id).wake();
+}
+
+fn remove_by_force(cluster: &mut Cluster, id: HostId) {
+    let Some(node) = worker_node(cluster, id) else { return };
+    operator::retire(cluster, node);
+    let pause = cluster.millis(0..2000);
+    cluster.run_for(pause);
+    let is_removed = history::with(|history| history.latest_view()).node(node).is_none();
+    if is_removed && cluster.host(id).node() == Some(node) && cluster.rng.random() {
+        rejoin(cluster, id);
     }
+}
+
+/// Returns the node of a host, if that is a worker.
+fn worker_node(cluster: &mut Cluster, id: HostId) -> Option<NodeId> {
+    let view = history::with(|history| history.latest_view());
+    let node = view.node(cluster.host(id).node()?)?;
+    (node.role == Role::Worker && node.spec.role == Role::Worker).then_some(node.id)
+}
+
+fn rejoin(cluster: &mut Cluster, id: HostId) {
     operator::leave(cluster.host(id));
     let is_busy = || history::with(|history| history.busy_hosts.contains(&id));
     cluster.run_while(|_| is_busy());

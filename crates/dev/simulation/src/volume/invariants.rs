@@ -53,21 +53,10 @@ impl Volumes {
         self.forced_removals.insert(node);
     }
 
-    /// Discards the data of the nodes that a forced removal has taken out of the latest view.
+    /// Records the nodes that a forced removal has taken out of the latest view. It discards none of their data.
     pub fn observe_view(&mut self, view: &View) {
-        let removed: Vec<_> =
-            self.forced_removals.extract_if(.., |node| view.node(*node).is_none()).collect();
-        for node in removed {
-            if let Some(host) =
-                self.node_hosts.get(&node).copied().filter(|_| self.removed_nodes.insert(node))
-            {
-                // A host that has joined again may have taken over the bindings of its former node.
-                let names = view.volume_bindings().map(|binding| &binding.name);
-                let kept: Vec<_> =
-                    names.filter(|name| self.bound_hosts(view, name).contains(&host)).collect();
-                self.discard(host, |volume| !kept.iter().any(|name| *name == volume));
-            }
-        }
+        let removed = self.forced_removals.extract_if(.., |node| view.node(*node).is_none());
+        self.removed_nodes.extend(removed);
     }
 
     /// Records that the daemon of a host does nothing until a time.
@@ -178,11 +167,9 @@ impl Volumes {
         Ok(())
     }
 
+    /// Returns the hosts of the bound copies, also those whose nodes have been removed.
     pub(super) fn bound_hosts(&self, view: &View, name: &str) -> Vec<HostId> {
         let nodes = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
-        nodes
-            .filter(|node| view.node(**node).is_some())
-            .filter_map(|node| self.node_hosts.get(node).copied())
-            .collect()
+        nodes.filter_map(|node| self.node_hosts.get(node).copied()).collect()
     }
 }

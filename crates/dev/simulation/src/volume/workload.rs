@@ -97,7 +97,8 @@ pub fn start_operation(cluster: &mut Cluster) {
 }
 
 /// Does what an operator does for replicas that wait for a decision: chooses one of several copies that no replica has
-/// data in, gives up copies that a fault has destroyed, and removes the second servers of the database.
+/// data in, gives up copies that a fault has destroyed or whose nodes are removed, and removes the second servers of
+/// the database.
 pub fn clean_up(cluster: &mut Cluster) {
     let view = history::with(|history| history.latest_view());
     if view.service_by_name(RENAMED_DATABASE).is_some() {
@@ -109,6 +110,7 @@ pub fn clean_up(cluster: &mut Cluster) {
         cluster.on_manager(|control| update(control, "db".into(), |spec| scale(spec, 1)));
     }
     for (name, _) in VOLUMES {
+        discard_removed_copies(cluster, &view, name);
         if let Some((node, force)) = choose_copy(&view, name) {
             let request =
                 BindRequest { name: name.into(), node: node.to_string(), from: String::new(), force };
@@ -116,6 +118,21 @@ pub fn clean_up(cluster: &mut Cluster) {
                 log(&format!("{request:?}"), control.bind_volume(&NodeCalls, &request).await);
             });
         }
+    }
+}
+
+/// Runs `volume rm` for each bound copy whose node has been removed.
+fn discard_removed_copies(cluster: &mut Cluster, view: &View, name: &'static str) {
+    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys().copied());
+    for node in bound.filter(|node| view.node(*node).is_none()) {
+        with(|volumes| {
+            if let Some(host) = volumes.node_hosts.get(&node).copied() {
+                volumes.discard(host, |volume| volume == name);
+            }
+        });
+        cluster.on_manager(move |control| async move {
+            log(&format!("discard {name} on {node}"), control.discard_removed_copies(name, Some(node)).await);
+        });
     }
 }
 
