@@ -8,6 +8,7 @@ mod checkout;
 mod cluster;
 mod diagnosis;
 mod model;
+mod outage;
 mod project;
 mod report;
 mod scenario;
@@ -46,6 +47,16 @@ fn contract_holds_on_three_hosts() {
 #[test]
 fn contract_holds_while_servers_are_added_lost_and_retired() {
     let scenarios = selected_scenarios(SERVER_SEEDS, Scenario::with_server_changes);
+
+    map_in_parallel(parallel_count(), scenarios, |scenario| check(&[scenario], 1));
+}
+
+#[test]
+fn contract_holds_while_servers_with_data_are_away() {
+    let scenarios = match variable::<String>("APPLICATION_SEEDS") {
+        Some(seeds) => selected_scenarios(&seeds, Scenario::with_random_outages),
+        None => vec![Scenario::with_each_outage()],
+    };
 
     map_in_parallel(parallel_count(), scenarios, |scenario| check(&[scenario], 1));
 }

@@ -81,7 +81,7 @@ impl Directory {
 pub fn write(cluster: &Cluster, stack: &Stack, model: &Model) -> Directory {
     let (project, Checkout { is_on_server, number }) = (&model.project, model.checkout);
     let path = cluster.projects.path().join(format!("{}-{number}", stack.name));
-    let on_server = cluster.lab.host_dir(MANAGER).join("private").join(path.strip_prefix("/").unwrap());
+    let on_server = cluster.outer_path(MANAGER, &path);
     let dir = if is_on_server { on_server } else { path.clone() };
     let is_new = !dir.exists();
     if project.has_git {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, RwLock};
 
@@ -49,6 +49,8 @@ pub struct Cluster {
     pub dns_records: DnsRecords,
     /// The directory of the checkouts. Each host has its own at that path.
     pub projects: TempDir,
+    /// The directory of the data at absolute paths. Each host has its own at that path.
+    disks: TempDir,
     /// A directory that all hosts see.
     shared: TempDir,
     /// Keeps the steps of other scenarios apart from one that kills the leader.
@@ -59,7 +61,10 @@ impl Cluster {
     /// Starts the hosts of a cluster, and spare ones that are in none.
     pub fn start(hosts: u8, spare_hosts: u8) -> Self {
         let (projects, shared) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-        let (lab, dns_records) = (start_lab(hosts + spare_hosts, projects.path()), DnsRecords::default());
+        // Nobody keeps data in `/tmp`.
+        let disks = TempDir::with_prefix_in("drover-disks-", "/var/tmp").unwrap();
+        let lab = start_lab(hosts + spare_hosts, [projects.path(), disks.path()]);
+        let dns_records = DnsRecords::default();
         for (index, host) in lab.hosts().into_iter().enumerate() {
             if index < hosts.into() {
                 dns_records.insert(lab.address(host));
@@ -68,15 +73,32 @@ impl Cluster {
                 run_on_manager(&lab, &format!("node rm --force {host}")).success();
             }
         }
-        let cluster = Self { lab, dns_records, projects, shared, leader_lock: RwLock::default() };
+        let cluster = Self { lab, dns_records, projects, disks, shared, leader_lock: RwLock::default() };
         cluster.push_images();
         cluster.set_backup_target();
         cluster
     }
 
-    pub fn new_stack() -> Stack {
+    pub fn new_stack(&self) -> Stack {
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        Stack { name: format!("shop{number}"), port: 10_000 + number }
+        let name = format!("shop{number}");
+        let stack = Stack { data_dir: self.disks.path().join(&name), name, port: 10_000 + number };
+        for host in self.lab.hosts() {
+            self.create_data_directories(host, &stack);
+        }
+        stack
+    }
+
+    /// Creates the empty directories that a team provisions on each server.
+    pub fn create_data_directories(&self, host: &str, stack: &Stack) {
+        for name in ["db", "uploads"] {
+            fs::create_dir_all(self.outer_path(host, &stack.data_dir).join(name)).unwrap();
+        }
+    }
+
+    /// Returns where this test, which is outside the host, finds a path of which each host has its own.
+    pub fn outer_path(&self, host: &str, path: &Path) -> PathBuf {
+        self.lab.host_dir(host).join("private").join(path.strip_prefix("/").unwrap())
     }
 
     /// Runs `drover` as an administrator.
@@ -123,8 +145,8 @@ impl Cluster {
     /// Replaces hosts that are off by empty ones with their names and addresses.
     pub fn start_empty(&self, hosts: &[&str]) {
         for host in hosts {
-            let projects = Path::new("private").join(self.projects.path().strip_prefix("/").unwrap());
-            for dir in [Path::new("data"), &projects].map(|dir| self.lab.host_dir(host).join(dir)) {
+            let [projects, disks] = [&self.projects, &self.disks].map(|it| self.outer_path(host, it.path()));
+            for dir in [self.lab.host_dir(host).join("data"), projects, disks] {
                 fs::remove_dir_all(&dir).unwrap();
                 fs::create_dir(&dir).unwrap();
             }
@@ -155,9 +177,10 @@ impl Cluster {
     }
 }
 
-fn start_lab(hosts: u8, projects: &Path) -> Lab {
+fn start_lab(hosts: u8, private_dirs: [&Path; 2]) -> Lab {
     let name = format!("app{}", NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
-    Lab::start_with(&name, 1, hosts - 1, &["--private-dir", projects.to_str().unwrap()])
+    let flags = private_dirs.map(|dir| ["--private-dir", dir.to_str().unwrap()]).concat();
+    Lab::start_with(&name, 1, hosts - 1, &flags)
 }
 
 /// Runs the binary by its path, since its name need not be `drover`.

@@ -34,10 +34,22 @@ impl Diagnosis<'_> {
         self.wait_for(command).map_err(|output| Violation::NoCommand(output.stdout))
     }
 
+    /// Returns the arguments of the commands for a restore that it prints now.
+    pub fn restore_commands(&self) -> Vec<String> {
+        let output = self.output().stdout;
+        let parts = output.lines().flat_map(|line| line.trim().trim_start_matches("Run:").split('`'));
+        let commands = parts.filter_map(|part| part.trim().strip_prefix("drover "));
+        commands.filter(|args| args.split(' ').nth(1) == Some("restore")).map(str::to_owned).collect()
+    }
+
+    pub fn output(&self) -> CommandOutput {
+        self.cluster.administer(&format!("why {}", self.stack))
+    }
+
     fn wait_for<T>(&self, find: impl Fn(&CommandOutput) -> Option<T>) -> Result<T, CommandOutput> {
         let started = Instant::now();
         loop {
-            let output = self.cluster.administer(&format!("why {}", self.stack));
+            let output = self.output();
             match find(&output) {
                 Some(found) => return Ok(found),
                 None if started.elapsed() > AGREEMENT_MAX => return Err(output),

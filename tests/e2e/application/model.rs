@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::adopted_files::{self, AdoptedFiles};
 use super::checkout::Checkout;
 use super::project::{Project, Storage, Variables, Version};
-use super::step::{Defect, Edit, Fault, Recovery, ServerChange, Step};
+use super::step::{Defect, Edit, Fault, Outage, Recovery, ServerChange, Step};
 use super::violation::Violation;
 use super::visitors::{Item, ReplicaState, Store, Visit, longest_gap};
 
@@ -73,6 +73,9 @@ impl Model {
         }
         match step {
             Step::DeployAfterMistake(it, edits) if !it.can_show(&next.project, edits) => return None,
+            Step::Outage(Outage::LateDisk, it) if self.project.storage(it)? != Storage::HostPath => {
+                return None;
+            }
             Step::Repair(incident) if !incident.can_show(self) => return None,
             Step::FirstDeployment
             | Step::Deploy(_)
@@ -111,20 +114,23 @@ impl Model {
                 next.deploy(self);
             }
             Step::BackUp => {
-                self.project.database.or(self.project.uploads)?;
+                Store::all_of(&self.project).into_iter().find(|store| self.project.is_saved(*store))?;
                 let earlier = self.acknowledged.clone();
                 next.backup = Some(Backup { version: self.version, earlier, later: BTreeSet::new() });
             }
             Step::Restore => {
                 let backup = self.backup.as_ref()?;
                 // Nobody relies on whether a backup includes the cache.
-                next.acknowledged.retain(|item| backup.earlier.contains(item));
-                next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
+                let is_untouched = |store| store == Store::Uploads && !self.project.is_saved(store);
+                next.acknowledged.retain(|item| backup.earlier.contains(item) || is_untouched(item.store));
+                next.deleted.extend(backup.later.iter().filter(|item| self.project.is_saved(item.store)));
                 next.replace_pages(backup.version);
             }
             Step::ChangeServer(ServerChange::Add) | Step::Repair(_) | Step::DeployDevelopmentValues => {}
             // A cache starts empty on another server.
-            Step::ChangeServer(_) => next.acknowledged.retain(|item| item.store != Store::Keys),
+            Step::ChangeServer(_) | Step::Outage(..) => {
+                next.acknowledged.retain(|item| item.store != Store::Keys)
+            }
             Step::LoseAllServers => {
                 next.acknowledged.retain(|item| item.store != Store::Keys);
                 next.has_lost_build_cache = self.project.is_built;
@@ -212,7 +218,10 @@ impl Model {
 
     /// Records the writes that were acknowledged during a step, unless the step may have deleted them.
     pub fn record(&mut self, step: Step, visits: &[Visit]) {
-        let empties_cache = matches!(step, Step::RemoveAndDeploy | Step::ChangeServer(ServerChange::Retire));
+        let empties_cache = matches!(
+            step,
+            Step::RemoveAndDeploy | Step::ChangeServer(ServerChange::Retire) | Step::Outage(..)
+        );
         for item in visits.iter().filter(|visit| visit.error.is_none()).filter_map(|visit| visit.item) {
             let is_deleted = step.restores() || (empties_cache && item.store == Store::Keys);
             if step == Step::BackUp {
@@ -246,13 +255,8 @@ impl Model {
             let proxy_view =
                 (store == Store::Uploads && self.project.has_proxy).then_some("uploads of the proxy");
             for view in [store.name()].into_iter().chain(proxy_view) {
-                let items = state.items(view, store);
-                let missing = self.acknowledged.difference(&items).filter(|item| item.store == store);
-                let ids = Vec::from_iter(missing.map(|item| item.id));
-                if !ids.is_empty() {
-                    violations.push(Violation::LostData { view: view.to_owned(), ids });
-                }
-                if !items.is_disjoint(&self.deleted) {
+                violations.extend(self.lost_data(state, view, store));
+                if !state.items(view, store).is_disjoint(&self.deleted) {
                     violations.push(Violation::NotRestored(store));
                 }
             }
@@ -260,11 +264,18 @@ impl Model {
         violations
     }
 
+    pub fn lost_data(&self, state: &ReplicaState, view: &str, store: Store) -> Option<Violation> {
+        let items = state.items(view, store);
+        let missing = self.acknowledged.difference(&items).filter(|item| item.store == store);
+        let ids = Vec::from_iter(missing.map(|item| item.id));
+        (!ids.is_empty()).then(|| Violation::LostData { view: view.to_owned(), ids })
+    }
+
     /// Judges the requests during a step: clause 5.
     pub fn judge_visits(&self, before: &Self, step: Step, visits: &[Visit]) -> Vec<Violation> {
         // No orchestrator serves an application that does not exist, is being restored, or has an incident.
-        if step.restores() || matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Repair(_))
-        {
+        let is_new = matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy);
+        if is_new || step.restores() || matches!(step, Step::Repair(_) | Step::Outage(..)) {
             return Vec::new();
         }
         if matches!(step, Step::BadRelease(defect, ..) if !defect.prevents_start()) {

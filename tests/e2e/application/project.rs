@@ -1,6 +1,7 @@
 //! The generator of projects, and their compose files.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -8,6 +9,7 @@ use rand::seq::IndexedRandom;
 use super::checkout::Checkout;
 use super::cluster::REGISTRY;
 use super::step::Defect;
+use super::visitors::Store;
 
 /// The values of the variable `MODE`, which shows the compose files that a deployment has read.
 const BASE_MODE: u32 = 0;
@@ -35,6 +37,8 @@ pub struct Project {
     pub mounts_code: bool,
     pub has_writable_configuration: bool,
     pub uploads: Option<Storage>,
+    /// The server to which the team constrains all that mounts the uploads.
+    pub uploads_server: Option<&'static str>,
     pub database: Option<Storage>,
     pub has_migration: bool,
     pub has_cache: bool,
@@ -72,6 +76,8 @@ pub enum Storage {
     Volume,
     /// A directory below `./data`.
     Directory,
+    /// An absolute path, at which each server has a directory of its own.
+    HostPath,
     /// The `VOLUME` of the image.
     Anonymous,
 }
@@ -102,6 +108,8 @@ pub struct Version {
 pub struct Stack {
     pub name: String,
     pub port: u16,
+    /// The directory of its host paths.
+    pub data_dir: PathBuf,
 }
 
 impl Project {
@@ -121,6 +129,7 @@ impl Project {
             mounts_code: rng.random_bool(0.2),
             has_writable_configuration: rng.random_bool(0.3),
             uploads: *storage.choose(rng).unwrap(),
+            uploads_server: None,
             database,
             has_migration: rng.random_bool(0.4) && database.is_some(),
             has_cache: rng.random_bool(0.4),
@@ -137,6 +146,33 @@ impl Project {
         let files = [Files::None, Files::Override, Files::Production];
         let variables = [Variables::Literal, Variables::EnvFile, Variables::EnvFile, Variables::Cluster];
         Self { files: *files.choose(rng).unwrap(), variables: *variables.choose(rng).unwrap(), ..self }
+    }
+
+    /// Moves the data of some of the projects to host paths, which only an administrator may mount.
+    pub fn with_random_host_paths(mut self, rng: &mut impl Rng) -> Self {
+        for storage in [&mut self.database, &mut self.uploads].into_iter().flatten() {
+            if rng.random_bool(0.25) && !self.has_deploy_role {
+                *storage = Storage::HostPath;
+            }
+        }
+        // No orchestrator knows whether several users of a path mean the same files, or those of their own server.
+        if self.hosts > 1 && self.uploads == Some(Storage::HostPath) {
+            self.uploads_server = Some("w1");
+        }
+        self
+    }
+
+    pub fn storage(&self, store: Store) -> Option<Storage> {
+        match store {
+            Store::Rows => self.database,
+            Store::Uploads => self.uploads,
+            Store::Keys => None,
+        }
+    }
+
+    /// Returns `true` if the team relies on backups for a store. It saves uploads at a host path in its own way.
+    pub fn is_saved(&self, store: Store) -> bool {
+        self.storage(store).is_some_and(|storage| store == Store::Rows || storage != Storage::HostPath)
     }
 
     /// Returns `true` if the application can write to the directory of its configuration.
@@ -235,13 +271,18 @@ impl Stack {
     pub fn image(&self, version: &Version) -> String {
         format!("{REGISTRY}/{}:{}", self.name, version.code)
     }
+
+    pub fn host_path(&self, name: &str) -> String {
+        self.data_dir.join(name).display().to_string()
+    }
 }
 
 impl Storage {
-    fn mount(self, name: &str, target: &str) -> Option<String> {
+    fn mount(self, stack: &Stack, name: &str, target: &str) -> Option<String> {
         match self {
             Self::Volume => Some(format!("{name}:{target}")),
             Self::Directory => Some(format!("./data/{name}:{target}")),
+            Self::HostPath => Some(format!("{}:{target}", stack.host_path(name))),
             Self::Anonymous => None,
         }
     }
@@ -284,8 +325,9 @@ impl ComposeFile<'_> {
         }
         let replicas = project.replicas.map(|count| format!("replicas: {count}"));
         let fits_no_node = self.version.defect == Some(Defect::FitsNoNode);
-        let placement = fits_no_node.then(|| "placement: {constraints: [node.labels.disk == sdd]}".into());
-        lines.extend(mapping("deploy", [replicas, self.order(), placement]));
+        let placement =
+            if fits_no_node { Some(constraint("node.labels.disk == sdd")) } else { self.uploads_placement() };
+        lines.extend(mapping("deploy", [replicas, self.order(), placement, self.backup_exclusion()]));
         lines
     }
 
@@ -294,6 +336,7 @@ impl ComposeFile<'_> {
         lines.push(format!("environment: {{WEB: {}}}", self.version.web_name));
         lines.push("stop_grace_period: 1m".into());
         lines.extend(mounts([self.code(), self.uploads("/uploads")]));
+        lines.extend(mapping("deploy", [self.uploads_placement(), self.backup_exclusion()]));
         lines
     }
 
@@ -312,7 +355,7 @@ impl ComposeFile<'_> {
             if self.project.is_built { "build: ./db".into() } else { format!("image: {REGISTRY}/postgres") },
             format!("environment: {{SETTING: {}}}", self.version.database_setting),
         ];
-        lines.extend(mounts([storage.mount("db", "/var/lib/postgresql/data")]));
+        lines.extend(mounts([storage.mount(self.stack, "db", "/var/lib/postgresql/data")]));
         // Teams copy this setting to all services.
         lines.extend(mapping("deploy", [self.order()]));
         lines
@@ -328,7 +371,7 @@ impl ComposeFile<'_> {
         lines.push(format!("environment: {{WEB: {}}}", self.version.web_name));
         lines.push(format!("depends_on: [{}]", self.version.web_name));
         lines.extend(mounts([self.uploads("/uploads:ro")]));
-        lines.extend(mapping("deploy", [self.order()]));
+        lines.extend(mapping("deploy", [self.order(), self.uploads_placement()]));
         lines
     }
 
@@ -358,8 +401,22 @@ impl ComposeFile<'_> {
     }
 
     fn uploads(&self, target: &str) -> Option<String> {
-        self.project.uploads?.mount("uploads", target)
+        self.project.uploads?.mount(self.stack, "uploads", target)
     }
+
+    fn uploads_placement(&self) -> Option<String> {
+        self.project.uploads_server.map(|host| constraint(&format!("node.hostname == {host}")))
+    }
+
+    /// Returns the label that `why` asks for if backups leave out a path.
+    fn backup_exclusion(&self) -> Option<String> {
+        let label = format!("drover.backups.{}.enabled=false", self.stack.host_path("uploads"));
+        (self.project.uploads == Some(Storage::HostPath)).then(|| format!("labels: ['{label}']"))
+    }
+}
+
+fn constraint(expression: &str) -> String {
+    format!("placement: {{constraints: [{expression}]}}")
 }
 
 fn mapping<const N: usize>(key: &str, entries: [Option<String>; N]) -> Option<String> {

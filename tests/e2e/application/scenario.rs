@@ -4,17 +4,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
-use rand::seq::SliceRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, MANAGER};
 use super::model::Model;
 use super::project::{Project, Storage};
 use super::report::Failure;
-use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
+use super::step::{Client, Defect, Edit, Fault, Incident, Outage, Recovery, ServerChange, Step};
 use super::team::Team;
 use super::violation::Violation;
-use super::visitors::{INTERVAL, Visitors};
+use super::visitors::{INTERVAL, Store, Visitors};
 
 const STEPS: usize = 15;
 /// The attempts to find a variation of a step that its project can have.
@@ -37,13 +37,20 @@ pub struct Scenario {
 
 impl Scenario {
     pub fn new(seed: u64) -> Self {
+        Self::generate(seed, true)
+    }
+
+    fn generate(seed: u64, allows_host_paths: bool) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         // Faults and variations have their own sequences, so that a new one leaves the other steps of a seed as they are.
         let mut fault_rng = StdRng::seed_from_u64(!seed);
         let mut variation_rng = StdRng::seed_from_u64(seed ^ (1 << 63));
         let hosts = if seed.is_multiple_of(2) { 1 } else { 3 };
         let project = Project { types_flags: seed % 7 == 6, ..Project::random(hosts, &mut rng) };
-        let project = project.with_random_files(&mut variation_rng);
+        let mut project = project.with_random_files(&mut variation_rng);
+        if allows_host_paths {
+            project = project.with_random_host_paths(&mut StdRng::seed_from_u64(seed ^ (1 << 62)));
+        }
         let mut model = Model::new(project);
         let mut steps = vec![(0, Step::FirstDeployment)];
         while steps.len() <= STEPS {
@@ -76,7 +83,8 @@ impl Scenario {
 
     /// Returns the first steps of a seed, followed by changes of single servers, the loss of all, and a release.
     pub fn with_server_changes(seed: u64) -> Self {
-        let mut scenario = Self { changes_servers: true, ..Self::new(seed) };
+        // A retirement does not move host paths. The scenarios with outages have them.
+        let mut scenario = Self { changes_servers: true, ..Self::generate(seed, false) };
         let mut rng = StdRng::seed_from_u64(seed);
         let mut changes = [ServerChange::Lose, ServerChange::Retire].map(Step::ChangeServer);
         changes.shuffle(&mut rng);
@@ -91,9 +99,54 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a plain project with all its data at host paths, and each kind of outage once.
+    pub fn with_each_outage() -> Self {
+        let project = Project {
+            database: Some(Storage::HostPath),
+            uploads: Some(Storage::HostPath),
+            mounts_code: false,
+            has_writable_configuration: false,
+            has_migration: false,
+            has_cache: false,
+            ..Self::generate(0, false).project
+        };
+        let steps = [
+            Step::Outage(Outage::Drain, Store::Uploads),
+            Step::Outage(Outage::LateDisk, Store::Rows),
+            Step::Outage(Outage::ForcedRemoval, Store::Rows),
+        ];
+        Self::with_outages(0, project, &steps)
+    }
+
+    /// Returns the project of a seed with a database and uploads, and outages between releases.
+    pub fn with_random_outages(seed: u64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed ^ (1 << 61));
+        let storages = [Storage::HostPath, Storage::HostPath, Storage::Volume, Storage::Directory];
+        let [database, uploads] = [(); 2].map(|()| storages.choose(&mut rng).copied());
+        let project = Project { database, uploads, ..Self::generate(seed, false).project };
+        let [drain, late_disk, removal] = [Outage::Drain, Outage::LateDisk, Outage::ForcedRemoval]
+            .map(|outage| Step::Outage(outage, *[Store::Rows, Store::Uploads].choose(&mut rng).unwrap()));
+        let release = Step::Deploy(&[Edit::Code]);
+        let mut steps = vec![drain, late_disk, release];
+        steps.shuffle(&mut rng);
+        steps.extend([removal, release]);
+        Self::with_outages(seed, project, &steps)
+    }
+
+    fn with_outages(seed: u64, mut project: Project, steps: &[Step]) -> Self {
+        project.hosts = 3;
+        project.has_deploy_role &= ![project.database, project.uploads].contains(&Some(Storage::HostPath));
+        // A single user of a host path needs no constraint, which would keep it on its server.
+        if project.uploads == Some(Storage::HostPath) {
+            project = Project { replicas: None, begins_with_worker: false, has_proxy: false, ..project };
+        }
+        let steps = [&[Step::FirstDeployment][..], steps].concat().into_iter().enumerate().collect();
+        Self { seed, project, steps, changes_servers: true }
+    }
+
     /// Returns two failed releases with new images of the database. It has to lose the first one, and to keep the second.
     pub fn with_database_upgrades(seed: u64) -> Self {
-        let scenario = Self::new(seed);
+        let scenario = Self::generate(seed, false);
         let project = Project {
             is_built: true,
             database: Some(Storage::Volume),
@@ -120,7 +173,11 @@ impl Scenario {
 
     /// Runs the steps as a new stack, up to the first violation.
     pub(super) fn run(&self, cluster: &Cluster) -> Option<Failure> {
-        let stack = Cluster::new_stack();
+        let stack = cluster.new_stack();
+        if self.steps.iter().any(|(_, step)| matches!(step, Step::Outage(..))) {
+            // The data has to be on a server without which the cluster continues.
+            cluster.administer(&format!("node update --availability pause {MANAGER}")).success();
+        }
         let mut team = cluster.with_leader(|| Team::new(cluster, &stack, self.project));
         let mut visitors = Visitors::new(cluster, &self.project, &stack);
         let mut model = Model::new(self.project);

@@ -62,7 +62,7 @@ impl Administrator<'_> {
         Ok(host.expect("the scenario has a worker").to_owned())
     }
 
-    fn run(&mut self, host: &str, args: &str) -> Result<String, Violation> {
+    pub fn run(&mut self, host: &str, args: &str) -> Result<String, Violation> {
         self.transcript.push(format!("  {host}$ drover {args}"));
         let output = self.cluster.lab.run_program(host, drover().to_str().unwrap(), args);
         if args.starts_with("node retire") || !output.is_success() {

@@ -5,6 +5,7 @@ use rand::seq::IndexedRandom;
 
 use super::model::Model;
 use super::project::{Files, Project, Storage, Variables};
+use super::visitors::Store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
@@ -35,6 +36,8 @@ pub enum Step {
     ChangeServer(ServerChange),
     /// Backs up, loses all servers with their disks, and restores the cluster on empty ones. It needs a lab of its own.
     LoseAllServers,
+    /// Takes away the server of a store, and brings the data back. It needs a lab of its own.
+    Outage(Outage, Store),
     /// Waits for `drover why` to report an incident, and runs the command that it prints.
     Repair(Incident),
 }
@@ -63,6 +66,17 @@ pub enum ServerChange {
     /// Backs up, loses the server with its disk, restores its volumes, and retires its node.
     Lose,
     Retire,
+}
+
+/// What befalls a server with data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// It is drained, and activated again.
+    Drain,
+    /// It reboots, and its host paths are empty for a while.
+    LateDisk,
+    /// It is lost after a backup, and removed with `node rm --force`. The team restores what `why` names.
+    ForcedRemoval,
 }
 
 /// What befalls an application that the team has not changed.
@@ -290,7 +304,13 @@ impl Step {
 
     /// Returns `true` if data may return to a backup.
     pub fn restores(self) -> bool {
-        matches!(self, Self::Restore | Self::LoseAllServers | Self::ChangeServer(ServerChange::Lose))
+        matches!(
+            self,
+            Self::Restore
+                | Self::LoseAllServers
+                | Self::ChangeServer(ServerChange::Lose)
+                | Self::Outage(Outage::ForcedRemoval, _)
+        )
     }
 
     pub fn fault(self) -> Option<Fault> {
@@ -331,6 +351,7 @@ impl Step {
             | Self::BackUp
             | Self::Restore
             | Self::ChangeServer(_)
+            | Self::Outage(..)
             | Self::LoseAllServers => &[],
         }
     }

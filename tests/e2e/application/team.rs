@@ -10,10 +10,11 @@ use super::checkout::{self, Checkout, Directory};
 use super::cluster::{Cluster, MANAGER};
 use super::diagnosis::Diagnosis;
 use super::model::Model;
+use super::outage::OutageRun;
 use super::project::{Files, Project, Stack, Variables};
 use super::scenario::judge_replicas;
 use super::servers;
-use super::step::{Client, Defect, Edit, Fault, Incident, Mistake, Recovery, ServerChange, Step};
+use super::step::{Client, Defect, Edit, Fault, Incident, Mistake, Outage, Recovery, ServerChange, Step};
 use super::violation::Violation;
 use super::visitors::Visitors;
 use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
@@ -124,6 +125,8 @@ impl<'a> Team<'a> {
             self.cluster.power_off(&self.cluster.lab.hosts());
             self.cluster.start_empty(&self.cluster.lab.hosts());
             administrator.restore_cluster()?;
+        } else if let Step::Outage(outage, store) = step {
+            OutageRun::new(administrator, self.stack, before).perform(outage, store)?;
         }
         let deploys = matches!(step, Step::Deploy(_) | Step::DeployFrom(..) | Step::DeployAfterMistake(..));
         if deploys || matches!(step, Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack) {
@@ -419,6 +422,7 @@ impl<'a> Team<'a> {
         commands.push(match step {
             Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
             | Step::ChangeServer(ServerChange::Add | ServerChange::Retire)
+            | Step::Outage(Outage::Drain | Outage::LateDisk, _)
             | Step::DeployDevelopmentValues
             | Step::Repair(_) => {
                 return commands;
@@ -437,9 +441,10 @@ impl<'a> Team<'a> {
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
-            Step::BackUp | Step::ChangeServer(ServerChange::Lose) | Step::LoseAllServers => {
-                (Developer, format!("drover backup run {stack}"))
-            }
+            Step::BackUp
+            | Step::ChangeServer(ServerChange::Lose)
+            | Step::Outage(Outage::ForcedRemoval, _)
+            | Step::LoseAllServers => (Developer, format!("drover backup run {stack}")),
             Step::Restore => (Administrator, format!("drover backup restore --at {} {stack}", self.backup)),
         });
         commands

@@ -173,6 +173,11 @@ impl Visitors {
         Err(Violation::MissingReplicas { expected: count, serving: states.len() })
     }
 
+    /// Returns the items of one store, which may answer while the others do not.
+    pub fn read_store(&mut self, store: Store) -> Result<ReplicaState, String> {
+        self.send(&format!("GET /{}", store.name())).map(ReplicaState)
+    }
+
     fn visit(&mut self) -> Visit {
         let id = self.request_count;
         let kind = id as usize / self.dns_records.addresses().len() % (self.stores.len() + 1);
