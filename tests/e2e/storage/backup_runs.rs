@@ -32,6 +32,28 @@ fn stack_is_restored_from_one_run() {
 }
 
 #[test]
+fn deployment_repeats_the_migration_that_a_restore_has_undone() {
+    let shop = Shop::deploy("backup-migration");
+    let run = shop.write_and_back_up("old");
+    let job = "services:
+  migrate: {image: busybox, command: [sh, -c, 'echo new >/data/file'], volumes: ['data:/data'], deploy: {mode: replicated-job}}
+";
+    fs::write(shop.0.host_dir("m1").join("compose.yaml"), COMPOSE_FILE.replace("services:\n", job)).unwrap();
+    shop.sh(&format!("{DEPLOY} shop")).success();
+    let schema = || shop.sh("drover exec shop_db.1 cat /data/file").success();
+    let (restore, note) =
+        (format!("drover volume restore shop_data --at {run}"), "predates the migration shop_migrate");
+
+    shop.sh(&format!("{restore} --dry-run")).prints(&[note]);
+    shop.sh(&restore).prints(&[note]);
+
+    assert_eq!(schema(), "old");
+    shop.sh(&format!("{DEPLOY} shop")).success();
+    assert_eq!(schema(), "new");
+    shop.sh(&format!("{DEPLOY} shop 2>&1")).prints(&["up to date"]);
+}
+
+#[test]
 fn volume_needs_a_pause_only_while_it_is_written_to() {
     let shop = Shop::deploy("backup-in-place");
     // No freeze starts within a millisecond.

@@ -208,7 +208,9 @@ pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_access::{
     DATABASE_FILES, DirectoryContent, EXCLUSIVE_MARKER, MountReport, MountedDirectory, VolumeAccess,
 };
-pub use volume_binding::{BoundCopy, BoundDatabase, CopyState, Replicas, TaskVolume, VolumeBinding};
+pub use volume_binding::{
+    BoundCopy, BoundDatabase, CopyState, PastRestore, Replicas, TaskVolume, VolumeBinding,
+};
 pub use volume_import::{ImportMode, ImportOptions};
 pub use volume_operation::{
     AttemptPhase, CutoverAttempt, CutoverStep, FailureKind, OperationFailure, OperationOutcome, ReplacedCopy,

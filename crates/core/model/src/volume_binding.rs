@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Adoption, Cutover, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId, standby_name};
+use crate::{
+    Adoption, Cutover, Meta, Node, NodeId, TaskId, Timestamp, VolumeBindingId, VolumeId, standby_name,
+};
 
 /// Slots by the name of their service. All tasks of a job count as slot 0.
 pub type Replicas = BTreeMap<String, BTreeSet<u32>>;
@@ -34,6 +36,23 @@ pub struct VolumeBinding {
     pub databases: Vec<BoundDatabase>,
     /// Written by: `control`, with the cutover that makes the copy.
     pub adoption: Option<Adoption>,
+    /// The latest restores and reverts, oldest first. Written by: `control`, with their cutovers.
+    pub restores: Vec<PastRestore>,
+}
+
+/// A restore or revert, which has undone the writes between two times.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PastRestore {
+    pub at: Timestamp,
+    /// The time of which it has brought back the data.
+    pub saved_at: Timestamp,
+    /// The [standby name](standby_name) of the copy that it has replaced, if there was one.
+    pub former_copy: String,
+}
+
+impl PastRestore {
+    /// The `saved_at` of data that may lack all writes, such as that of another volume or cluster.
+    pub const UNRELATED: Timestamp = Timestamp(0);
 }
 
 /// A database in a bound volume or host directory. The replica that mounts it in the same way gets its host name,
@@ -61,7 +80,30 @@ impl VolumeBinding {
             cutover: None,
             databases: Vec::new(),
             adoption: None,
+            restores: Vec::new(),
         }
+    }
+
+    /// Returns `true` if restores have undone what was written at this time.
+    pub fn lacks_writes_at(&self, time: Timestamp) -> bool {
+        let mut saved_at: Option<Timestamp> = None;
+        for restore in self.restores.iter().rev() {
+            // A restore after the time of the present data has been undone itself.
+            if saved_at.is_some_and(|saved_at| restore.at >= saved_at) {
+                continue;
+            }
+            if time > restore.saved_at {
+                return time <= restore.at;
+            }
+            saved_at = Some(restore.saved_at);
+        }
+        false
+    }
+
+    /// Returns the time of which a former copy has the data.
+    pub fn replaced_at(&self, former_copy: &str) -> Timestamp {
+        let restore = self.restores.iter().rfind(|restore| restore.former_copy == former_copy);
+        restore.map_or(PastRestore::UNRELATED, |restore| restore.at)
     }
 
     /// Returns the node whose copy a replica uses.
@@ -160,4 +202,35 @@ pub struct TaskVolume {
     pub name: String,
     /// The copy that the node must have. Without it, the node creates the volume if necessary.
     pub id: Option<VolumeId>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_lacks_the_writes_that_its_restores_have_undone() {
+        // A restore is the time of its data, and its own. The writes are at 15, 25, 35 and 45.
+        for (restores, expected) in [
+            (&[][..], &[][..]),
+            (&[(10, 20)], &[15]),
+            (&[(10, 20), (30, 40)], &[15, 35]),
+            (&[(10, 20), (20, 30)], &[25]),
+            (&[(10, 20), (20, 30), (30, 40)], &[15, 35]),
+            (&[(10, 30), (20, 40)], &[25, 35]),
+            (&[(0, 30)], &[15, 25]),
+        ] {
+            let restores = Vec::from_iter(restores.iter().map(|&(saved_at, at)| PastRestore {
+                at: Timestamp(at),
+                saved_at: Timestamp(saved_at),
+                former_copy: String::new(),
+            }));
+            let binding = VolumeBinding { restores, ..VolumeBinding::new("data") };
+
+            let lacking =
+                [15, 25, 35, 45].into_iter().filter(|time| binding.lacks_writes_at(Timestamp(*time)));
+
+            assert_eq!(Vec::from_iter(lacking), expected, "{:?}", binding.restores);
+        }
+    }
 }

@@ -84,6 +84,8 @@ pub struct VolumeRestore {
     pub kind: RestoreKind,
     /// The id of the backup.
     pub backup: String,
+    /// The time of which the backup has the data, from format 7 on.
+    pub saved_at: Option<Timestamp>,
     pub volumes: Vec<RestoredVolume>,
     /// The name of the node on which they were saved.
     pub host: String,

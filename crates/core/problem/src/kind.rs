@@ -60,6 +60,7 @@ kinds! {
     JobFailed = "job-failed",
     ManagerOverloaded = "manager-overloaded",
     ManagerUnreachable = "manager-unreachable",
+    MigrationUndone = "migration-undone",
     MtuTooLarge = "mtu-too-large",
     NameUnresolved = "name-unresolved",
     NetworkDefaultsMissing = "network-defaults-missing",

@@ -1,6 +1,7 @@
 //! The backup target and the status of backups.
 
 pub(crate) mod coverage;
+mod migrations;
 mod policy;
 pub(crate) mod uncovered;
 

@@ -99,7 +99,7 @@ pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
     AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, check_containers,
-    restarted_services, restore_destination, revert_request, specs_after_adoption,
+    planned_migration_note, restarted_services, restore_destination, revert_request, specs_after_adoption,
 };
 pub use dns_name::suspended_dns_names;
 pub use dry_run::DryRun;

@@ -49,6 +49,7 @@ const VIEW_RULES: &[ViewRule] = &[
     node::problems,
     release::problems,
     release::blocked,
+    crate::migration::problems,
     rollback::problems,
     dependency::problems,
     network::traefik::problems,

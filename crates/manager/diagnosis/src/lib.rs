@@ -23,6 +23,7 @@ mod host;
 mod image;
 mod job;
 mod listener;
+mod migration;
 mod network;
 mod node;
 mod observations;

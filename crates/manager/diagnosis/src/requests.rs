@@ -14,6 +14,7 @@ use problem::node_report::Reports;
 use problem::{Detected, Kind, Problem, Remedy, Severity};
 use store::View;
 
+use crate::migration::UndoneMigration;
 use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 use crate::rollback::{self, regression};
@@ -55,6 +56,9 @@ pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
         .request_check
         .of_version(service.spec_version)
         .filter(|it| it.is_failing && !is_stopped(service))?;
+    if UndoneMigration::in_stack_of(replicas.view, service).is_some() {
+        return None;
+    }
     let verdict = regression(replicas).unwrap_or(verdict);
     let (revision, counts) = (verdict.revision, verdict.new.compared_with(verdict.old));
     let (severity, cause, remedy) = match verdict.state == VerdictState::Worse {
@@ -126,20 +130,28 @@ fn explains(other: &Problem, failures: &Failures<'_>) -> bool {
         || (other.severity == Severity::Critical && !failures.replicas.live().any(Task::is_ready))
 }
 
+/// Returns the change that the failures have followed, and their remedy.
+fn attribution(failures: &Failures<'_>) -> (Option<String>, Remedy) {
+    let replicas = &failures.replicas;
+    // Rejections depend on the load, and neither on the data nor on the version.
+    if !failures.are_rejections() {
+        if let Some(undone) = UndoneMigration::in_stack_of(replicas.view, replicas.service) {
+            return (Some(undone.change()), undone.remedy());
+        }
+        // The check of an update has compared the versions.
+        if let Some(verdict) = regression(replicas)
+            && (verdict.state == VerdictState::Worse || verdict.version != replicas.service.spec_version)
+        {
+            let change = change::describe_revision(replicas, verdict.revision);
+            return (Some(change), rollback::remedy(replicas, "deploy a fix"));
+        }
+    }
+    (change::before(replicas, failures.since()), Remedy::advice(failures.advice()))
+}
+
 fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
     let replicas = &failures.replicas;
-    // The check of an update has compared the versions. Rejections depend on the load instead.
-    let (change, remedy) = match regression(replicas).filter(|_| !failures.are_rejections()) {
-        Some(verdict)
-            if verdict.state == VerdictState::Worse || verdict.version != replicas.service.spec_version =>
-        {
-            (
-                Some(change::describe_revision(replicas, verdict.revision)),
-                rollback::remedy(replicas, "deploy a fix"),
-            )
-        }
-        Some(_) | None => (change::before(replicas, failures.since()), Remedy::advice(failures.advice())),
-    };
+    let (change, remedy) = attribution(failures);
     let since = change.map(|change| format!(" since {change}")).unwrap_or_default();
     let cause = format!("requests fail{since}: {}", failures.cause());
     let mut lines = Vec::new();

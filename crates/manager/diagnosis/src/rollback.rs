@@ -12,6 +12,7 @@ use safety::RiskFacts;
 use store::View;
 
 use crate::change;
+use crate::migration::UndoneMigration;
 use crate::replicas::{Replicas, has_writable_mount};
 
 const REPORT_PERIOD_MILLISECONDS: i64 = 24 * 3600 * 1000;
@@ -131,6 +132,9 @@ fn target(replicas: &Replicas<'_>) -> Option<(ServiceSpec, Option<u32>)> {
 /// Returns advice, followed by the rollback to the [`target`].
 pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     let (service, name) = (replicas.service, replicas.name());
+    if let Some(undone) = UndoneMigration::in_stack_of(replicas.view, service) {
+        return undone.remedy();
+    }
     let origin = regression(replicas);
     let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing);
     let has_failed_before = origin.is_none() && verdict.is_some_and(|it| it.old.errors > 0);

@@ -1,10 +1,11 @@
 //! The policy of a bound copy, from the labels of the services that mount it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use model::{
-    BackupMode, BackupOptions, BackupSettings, BackupSubject, BoundCopy, Mode, Mount, NodeId, Service,
-    ServiceSpec, TaskId,
+    BackupMode, BackupOptions, BackupSettings, BackupSubject, BoundCopy, Mode, Mount, NodeId, Replicas,
+    Service, ServiceSpec, TaskId, VolumeBinding,
 };
 use placeholder::VolumePattern;
 
@@ -20,12 +21,7 @@ pub(super) struct Users<'a> {
 
 impl<'a> Users<'a> {
     pub(super) fn of(view: &'a View, name: &'a str, node: NodeId, copy: &BoundCopy) -> Self {
-        let mut mounts = Vec::new();
-        for service in copy.replicas.keys().filter_map(|service| view.service_by_name(service)) {
-            let own = view.mounts_of(&service.spec).filter(|mount| is_mount_of(service, mount, name));
-            mounts.extend(own.map(|mount| (&service.spec, mount)));
-        }
-        Self { view, name, node, mounts }
+        Self { view, name, node, mounts: view.mounts_of_copy(name, &copy.replicas) }
     }
 
     pub(super) fn contains(&self, service: &str) -> bool {
@@ -83,6 +79,30 @@ impl<'a> Users<'a> {
 }
 
 impl View {
+    /// Returns the stacks to which a copy belongs: those whose replicas mount it writable, or else those that read it.
+    /// Its name and its labels do not count, since a copy can be made for another stack.
+    pub fn stacks_of_copy(&self, name: &str, replicas: &Replicas) -> BTreeSet<&str> {
+        let mut mounts = self.mounts_of_copy(name, replicas);
+        if mounts.iter().any(|(_, mount)| !mount.read_only) {
+            mounts.retain(|(_, mount)| !mount.read_only);
+        }
+        mounts.into_iter().filter_map(|(spec, _)| spec.stack()).collect()
+    }
+
+    /// Returns the [stacks](Self::stacks_of_copy) of all copies of a binding.
+    pub fn stacks_of_binding(&self, binding: &VolumeBinding) -> BTreeSet<&str> {
+        binding.copies.values().flat_map(|copy| self.stacks_of_copy(&binding.name, &copy.replicas)).collect()
+    }
+
+    fn mounts_of_copy(&self, name: &str, replicas: &Replicas) -> Vec<(&ServiceSpec, &Mount)> {
+        let mut mounts = Vec::new();
+        for service in replicas.keys().filter_map(|service| self.service_by_name(service)) {
+            let own = self.mounts_of(&service.spec).filter(|mount| is_mount_of(service, mount, name));
+            mounts.extend(own.map(|mount| (&service.spec, mount)));
+        }
+        mounts
+    }
+
     /// Returns the `max_pause` that the existing services of a bound copy set.
     pub fn max_pause(&self, name: &str, node: NodeId) -> Option<std::time::Duration> {
         let users = Users::of(self, name, node, self.volume_binding(name)?.copies.get(&node)?);

@@ -2,7 +2,7 @@
 
 use model::{
     Adoption, BoundCopy, BoundDatabase, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume,
-    Replicas, TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
+    PastRestore, Replicas, TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
 };
 
 use crate::field::{convert_list, convert_required, to_messages};
@@ -10,6 +10,7 @@ use crate::{Error, pb};
 
 messages! {
     BoundDatabase { slot, location, target, hostname_id }
+    PastRestore { at, saved_at, former_copy }
 }
 
 impl From<Adoption> for pb::Adoption {
@@ -81,6 +82,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             cutover,
             databases,
             adoption,
+            restores,
         } = binding;
         let obsolete = obsolete
             .iter()
@@ -96,6 +98,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             displaced: replicas_to_messages(displaced),
             cutover: cutover.map(cutover_to_message),
             adoption: adoption.clone().map(Into::into),
+            restores: to_messages(restores),
         }
     }
 }
@@ -115,6 +118,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             cutover,
             databases,
             adoption,
+            restores,
         } = binding;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -127,6 +131,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             displaced: convert_replicas(displaced),
             cutover: cutover.map(convert_cutover).transpose()?,
             adoption: adoption.map(Into::into),
+            restores: convert_list(restores, "restores")?,
         })
     }
 }

@@ -93,7 +93,7 @@ impl TryFrom<Action> for VolumeAction {
 }
 
 impl From<VolumeRestore> for pb::VolumeRestore {
-    fn from(VolumeRestore { kind, backup, volumes, host, node }: VolumeRestore) -> Self {
+    fn from(VolumeRestore { kind, backup, saved_at, volumes, host, node }: VolumeRestore) -> Self {
         let kind = match kind {
             RestoreKind::Replace => pb::RestoreKind::Replace,
             RestoreKind::ReplaceUnavailable => pb::RestoreKind::ReplaceUnavailable,
@@ -108,7 +108,15 @@ impl From<VolumeRestore> for pb::VolumeRestore {
                 replicas: replicas_to_messages(&replicas),
                 dump_service,
             };
-        Self { kind: kind.into(), backup, volumes: volumes.into_iter().map(convert).collect(), host, node }
+        let saved_at = saved_at.map(|time| time.0);
+        Self {
+            kind: kind.into(),
+            backup,
+            saved_at,
+            volumes: volumes.into_iter().map(convert).collect(),
+            host,
+            node,
+        }
     }
 }
 
@@ -120,7 +128,7 @@ impl From<pb::VolumeRestore> for VolumeRestore {
             pb::RestoreKind::Create => RestoreKind::Create,
             pb::RestoreKind::Revert => RestoreKind::Revert,
         };
-        let pb::VolumeRestore { kind: _, backup, volumes, host, node } = restore;
+        let pb::VolumeRestore { kind: _, backup, saved_at, volumes, host, node } = restore;
         let convert =
             |pb::RestoredVolume { name, source, replicas, dump_service, adoption }| RestoredVolume {
                 adoption: adoption.map(Into::into),
@@ -129,7 +137,8 @@ impl From<pb::VolumeRestore> for VolumeRestore {
                 replicas: convert_replicas(replicas),
                 dump_service,
             };
-        Self { kind, backup, volumes: volumes.into_iter().map(convert).collect(), host, node }
+        let saved_at = saved_at.map(Timestamp);
+        Self { kind, backup, saved_at, volumes: volumes.into_iter().map(convert).collect(), host, node }
     }
 }
 

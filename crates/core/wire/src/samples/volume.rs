@@ -56,6 +56,11 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
                 hostname_id,
             })),
             adoption: last_task.map(|_| adoption()),
+            restores: Vec::from_iter(last_task.map(|_| model::PastRestore {
+                at: model::Timestamp(2),
+                saved_at: model::Timestamp(1),
+                former_copy: "data.copy-1".into(),
+            })),
             obsolete,
             displaced,
             cutover,
@@ -84,7 +89,8 @@ fn action() -> BoxedStrategy<VolumeAction> {
             target
         }),
         (kind, text(), vec(volume, 0..3), text(), text()).prop_map(|(kind, backup, volumes, host, node)| {
-            VolumeAction::Restore(VolumeRestore { kind, backup, volumes, host, node })
+            let saved_at = (kind != Revert).then_some(model::Timestamp(1));
+            VolumeAction::Restore(VolumeRestore { kind, backup, saved_at, volumes, host, node })
         }),
         text().prop_map(|backup| VolumeAction::RestoreImages { backup }),
         (text(), text(), vec(text(), 0..3)).prop_map(|(backup, name, dump_services)| {

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use control::{Error, ErrorKind, find};
 use engine_json::BackupEntry;
-use model::{NodeId, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory};
+use model::{
+    FormatVersion, NodeId, PastRestore, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory,
+};
 use store::View;
 
 use crate::{
@@ -152,9 +154,13 @@ pub fn to_restore(view: &View, manifest: &Manifest) -> Result<VolumeRestore, Err
             return Err(dump_error(saved, "which needs a restore_command in the policy of its service"));
         }
     }
+    let is_own = view.cluster().is_some_and(|cluster| cluster.id.to_string() == manifest.cluster);
+    let saved_at =
+        if is_own && !manifest.is_foreign { manifest.instant.into() } else { PastRestore::UNRELATED };
     Ok(VolumeRestore {
         kind: RestoreKind::Replace,
         backup: manifest.id.clone(),
+        saved_at: (view.format() >= FormatVersion::V7).then_some(saved_at),
         volumes: manifest.volumes().iter().map(to_volume).collect(),
         host: manifest.volumes().first().map(|saved| saved.host.clone()).unwrap_or_default(),
         node: String::new(),
@@ -204,7 +210,7 @@ pub fn describe_restore(
     let node = view.node(node).map(|node| node.name()).unwrap_or_default();
     let describe = |(saved, volume): (&SavedVolume, &RestoredVolume)| {
         let services = Vec::from_iter(control::restarted_services(view, volume)).join(", ");
-        let details = if restore.kind == RestoreKind::Create {
+        let mut details = if restore.kind == RestoreKind::Create {
             format!("creates volume {}", volume.name)
         } else if services.is_empty() {
             String::new()
@@ -214,6 +220,9 @@ pub fn describe_restore(
         } else {
             format!("restarts {services} on node {node}")
         };
+        if let Some(note) = control::planned_migration_note(view, restore, volume) {
+            details = if details.is_empty() { note } else { format!("{details}; {note}") };
+        }
         BackupEntry { details, ..to_entry(manifest, saved) }
     };
     manifest.volumes().iter().zip(&restore.volumes).map(describe).collect()

@@ -16,7 +16,7 @@ use super::record::{Records, is_gone};
 use super::restore_plan::{self, new_copies, restore_destination};
 use super::{
     POLL_INTERVAL, adoption, check_containers, during_cutover, former_copies, poll_view, random_id,
-    wait_until_stopped,
+    restore_history, wait_until_stopped,
 };
 use crate::volume_bind::refusal;
 use crate::volume_operation::Execution;
@@ -138,7 +138,9 @@ impl RestoreSteps<'_> {
         execution
             .update(|view, operation| {
                 let mut changes = restore_plan::commit(view, request, &mut next)?;
-                adoption::complete(view, request, &mut changes, execution.control.proposer.now());
+                let now = execution.control.proposer.now();
+                adoption::complete(view, request, &mut changes, now);
+                restore_history::record(view, request, &next, &mut changes, now);
                 changes.extend(execution.control.redirect_services(view, request)?);
                 operation.attempt = Some(next.clone());
                 Ok(changes)
@@ -169,13 +171,15 @@ impl RestoreSteps<'_> {
         execution
             .update(|view, operation| {
                 operation.attempt = Some(next.clone());
-                Records(attempt).end(view)
+                let mut changes = Records(attempt).end(view)?;
+                restore_history::record(view, request, &next, &mut changes, execution.control.proposer.now());
+                Ok(changes)
             })
             .await?;
         Ok(next)
     }
 
-    /// Gives all copies their final names, and returns notes on the former ones.
+    /// Gives all copies their final names, and returns notes on the former ones and on undone migrations.
     async fn rename_copies(self) -> Vec<String> {
         let (control, mut notes, mut kept) = (&self.execution.control, Vec::new(), Vec::new());
         for (RestoredVolume { name, .. }, id) in new_copies(self.request, self.attempt) {
@@ -193,6 +197,7 @@ impl RestoreSteps<'_> {
         for copy in &self.attempt.replaced {
             kept.extend(self.set_aside(copy).await.map(|present_name| (copy, present_name)));
         }
+        notes.extend(restore_history::migration_note(&control.view(), self.request));
         notes.extend(former_copies::describe(&control.view(), &kept));
         notes
     }

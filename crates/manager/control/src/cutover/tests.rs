@@ -126,6 +126,37 @@ fn replica_starts_on_all_new_copies_or_after_the_deadline_on_all_originals() {
 }
 
 #[test]
+fn committed_restore_and_its_revert_record_the_time_of_their_data() {
+    let view = parse(&format!("{NODES} | {BOUND} | {DATABASE}"));
+    let time = model::Timestamp;
+    let record = |binding: &model::VolumeBinding, request: &VolumeRestore, attempt: &CutoverAttempt, at| {
+        let mut changes = [Change::Put(binding.clone().into())];
+        restore_history::record(&view, request, attempt, &mut changes, time(at));
+        let [Change::Put(store::Object::VolumeBinding(binding))] = changes else { panic!("it stays a put") };
+        model::VolumeBinding::clone(&binding)
+    };
+    let mut attempt = CutoverAttempt { phase: AttemptPhase::Committed, ..attempt("a") };
+    attempt.replaced[0].was_bound = true;
+    let restore = VolumeRestore { saved_at: Some(time(10)), ..request(&["data"], "a", None) };
+    let mut from_other_volume = restore.clone();
+    from_other_volume.volumes[0].source = "other".into();
+    let revert = VolumeRestore { kind: model::RestoreKind::Revert, ..request(&["data"], "a", None) };
+    let to_former = CutoverAttempt { new_ids: [("data".into(), copy("x"))].into(), ..attempt.clone() };
+    let loading = CutoverAttempt { phase: AttemptPhase::Loading, ..attempt.clone() };
+    let original = view.volume_binding("data").unwrap();
+
+    let restored = record(original, &restore, &attempt, 20);
+    let reverted = record(&restored, &revert, &to_former, 30);
+    let replaced = record(original, &from_other_volume, &attempt, 20);
+
+    let lacking = |binding: &model::VolumeBinding| [5, 15, 25].map(|at| binding.lacks_writes_at(time(at)));
+    assert_eq!(lacking(&restored), [false, true, false]);
+    assert_eq!(lacking(&reverted), [false, false, true]);
+    assert_eq!(lacking(&replaced), [true, true, false]);
+    assert!(record(original, &restore, &loading, 20).restores.is_empty());
+}
+
+#[test]
 fn replica_returns_to_an_adopted_path_only_before_the_commit() {
     let mut cluster = TestCluster::parse("node a | db x1 bind=/d stack=shop restart=none : 1→a running");
     let planned = [engine_json::PlannedAdoption {

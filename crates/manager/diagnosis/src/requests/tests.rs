@@ -49,6 +49,36 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
 }
 
 #[test]
+fn failures_after_a_restore_from_before_a_migration_name_that_cause() {
+    let mut view = parse(
+        "node a volume=data:x | db stack=shop volume=data : 1→a running | bound data a:x=db.1 \
+         | web stack=shop : 1→a running | migrate job stack=shop : 0→a complete",
+    );
+    let job = view.service_by_name("migrate").unwrap();
+    let latest = orchestrator::revision::latest(&view, job, NOW);
+    let revision =
+        model::Revision { state: model::RevisionState::Succeeded, ..model::Revision::clone(&latest) };
+    let mut binding = model::VolumeBinding::clone(view.volume_binding("data").unwrap());
+    let saved_at = model::Timestamp(revision.meta.updated_at.0 - 1);
+    binding.restores.push(model::PastRestore { at: NOW, saved_at, former_copy: String::new() });
+    view.apply_unchecked(&store::Change::Put(revision.into()));
+    view.apply_unchecked(&store::Change::Put(binding.into()));
+    let (web, mut report) = (view.service_by_name("web").unwrap(), NodeReport::default());
+    let (last_versions, faults) = ([web.spec_version.0].into(), vec![(RequestFault::Status(500), 9)]);
+    report
+        .requests
+        .insert(web.id.to_string(), FailingRequests { last_versions, faults, ..Default::default() });
+
+    let found = crate::problems(&view, &Reports::from([(node("a").id, report)]), NOW);
+
+    for kind in [Kind::MigrationUndone, Kind::RequestsFailing] {
+        let problem = found.iter().map(|it| &it.problem).find(|it| it.is(kind)).unwrap();
+        assert!(problem.cause.contains("data from before the migration migrate"), "{problem:?}");
+        assert!(problem.remedy.text.starts_with("deploy stack shop"), "{problem:?}");
+    }
+}
+
+#[test]
 fn known_cause_replaces_the_problem() {
     let found = problems(|failing, report, task| {
         (failing.is_unanswered, failing.is_outage) = (true, true);

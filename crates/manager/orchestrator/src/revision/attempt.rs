@@ -135,6 +135,7 @@ fn paused_status(view: &View, service: &Service, now: Timestamp) -> Option<Updat
 
 /// Returns `true` if a deployment has to write an unchanged service again, as a new attempt. A paused update is resumed
 /// only if all its replicas are replaced and have recovered, and a job that may still be running is not repeated.
+/// A job that has succeeded is repeated if a restore has undone its result.
 pub fn needs_retry(view: &View, service: &Service, now: Timestamp) -> bool {
     if let Some(pending) = service.pending_update() {
         return pending.has_failed();
@@ -146,7 +147,8 @@ pub fn needs_retry(view: &View, service: &Service, now: Timestamp) -> bool {
                 task.status.state >= TaskState::Starting || task.desired_state == TaskState::Complete;
             is_started && task.may_be_running() && !task.status.state.is_terminal()
         };
-        return (failed.is_some() || dependencies::has_failed(view, service, Condition::Completed))
+        let has_failed = failed.is_some() || dependencies::has_failed(view, service, Condition::Completed);
+        return (has_failed || view.is_migration_undone(service))
             && !view.tasks_of_service(service.id).any(may_run);
     }
     let is_paused =
