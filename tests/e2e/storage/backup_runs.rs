@@ -207,7 +207,8 @@ fn dump_of_a_retired_service_does_not_block_its_stack() {
 
     let output = shop.sh("drover backup restore notes 2>&1");
 
-    output.prints(&["notes_data is not restored", "restored the services notes_web"]);
+    output.prints(&["restored the services notes_web"]);
+    shop.sh("drover volume inspect notes_data").fails_with(&["notes_data"]);
 }
 
 #[test]

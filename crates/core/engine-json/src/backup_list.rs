@@ -19,6 +19,7 @@ pub struct BackupOverview {
 pub struct BackupEntry {
     /// The name of a volume, a path, [`STATE`](Self::STATE) or [`VERIFICATION`](Self::VERIFICATION).
     pub name: String,
+    /// The stacks that mount it, separated by commas.
     pub stack: String,
     /// The name of the node.
     pub node: String,

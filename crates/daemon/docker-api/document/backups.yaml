@@ -58,7 +58,7 @@ paths:
       summary: Restore the images and the unavailable volumes, or the volumes of a stack
       x-drover-extension: true
       parameters:
-        - {name: stack, in: query, schema: {type: string}, description: 'Replace all volumes of this stack, and create its services if it was removed.'}
+        - {name: stack, in: query, schema: {type: string}, description: 'Replace the volumes that this stack mounts, and create its services if it was removed.'}
         - {name: at, in: query, schema: {type: string}, description: As `At` of `StateRestoreRequest`.}
       responses:
         '200':

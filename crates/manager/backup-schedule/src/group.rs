@@ -182,7 +182,7 @@ fn describe(
     let (mode, restore_command) = mode(copy);
     SavedVolume {
         name: saved.name,
-        stack: copy.stack.clone(),
+        stack: copy.stacks.first().cloned(),
         labels: saved.labels,
         replicas: copy.replicas.clone(),
         node: copy.node.to_string(),

@@ -96,7 +96,7 @@ mod samples {
             name: name.into(),
             node: NodeId::from_bits(1),
             id: VolumeId::from_bits(slot.into()),
-            stack: None,
+            stacks: Default::default(),
             replicas: [("db".to_owned(), [slot].into())].into(),
             policy: BackupPolicy { schedule, keep, max_pause, mode: BackupMode::Freeze },
             is_lost: false,

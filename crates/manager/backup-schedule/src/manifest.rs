@@ -1,12 +1,13 @@
 //! The manifest, whose presence in a target makes a backup exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use backup_repository::CLUSTER_REPOSITORY;
 use engine_json::Time;
 use model::Replicas;
 use node_client::backup::{IMAGE_REPOSITORY, SavedImage};
 use serde::{Deserialize, Serialize};
+use store::View;
 
 /// The description of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +43,7 @@ pub enum Content {
 #[serde(rename_all = "PascalCase")]
 pub struct SavedVolume {
     pub name: String,
+    /// A stack that mounted it. Earlier releases have recorded the stack in its label instead.
     pub stack: Option<String>,
     pub labels: BTreeMap<String, String>,
     pub replicas: Replicas,
@@ -62,6 +64,14 @@ pub struct SavedVolume {
     pub restore_command: Option<String>,
     /// The retention of its group at that time, unless it was that of the target.
     pub keep: Option<String>,
+}
+
+impl SavedVolume {
+    /// Returns the stacks whose replicas mount it now, or else the recorded one.
+    pub fn stacks<'a>(&'a self, view: &'a View) -> BTreeSet<&'a str> {
+        let present = view.stacks_of_copy(&self.name, &self.replicas);
+        if present.is_empty() { self.stack.as_deref().into_iter().collect() } else { present }
+    }
 }
 
 /// The way in which a volume was read.

@@ -158,7 +158,7 @@ impl Planner<'_> {
             let binding = self.view.volume_binding(&copy.name);
             !self.running.contains_key(&copy.subject())
                 && binding.is_none_or(|it| it.cutover.is_none())
-                && !copy.stack.as_ref().is_some_and(|stack| self.view.is_stack_being_restored(stack))
+                && !copy.stacks.iter().any(|stack| self.view.is_stack_being_restored(stack))
         })
     }
 

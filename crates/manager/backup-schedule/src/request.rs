@@ -67,7 +67,7 @@ impl Backups {
     pub async fn newest_run(&self, view: &View, stack: Option<&str>) -> Result<Option<String>, Error> {
         let mut manifests = self.list(view.backup_target().ok_or(Error::NoTarget)?).await?;
         let of_stack = manifests.iter().rfind(|manifest| {
-            stack.is_some() && manifest.volumes().iter().any(|it| it.stack.as_deref() == stack)
+            stack.is_some_and(|stack| manifest.volumes().iter().any(|it| it.stacks(view).contains(stack)))
         });
         Ok(of_stack.map(|it| it.run.clone()).or_else(|| manifests.pop().map(|it| it.run)))
     }

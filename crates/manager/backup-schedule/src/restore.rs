@@ -167,8 +167,10 @@ fn redirect(view: &View, saved: &SavedVolume, volume: &RestoredVolume) -> SavedV
     let RestoredVolume { name, replicas, dump_service, source: _, adoption: _ } = volume.clone();
     let mode = dump_service.map_or(saved.mode.clone(), |service| SavedMode::Command { service });
     let mut labels = saved.labels.clone();
-    if name != saved.name && !replicas.is_empty() {
-        labels.retain(|_, value| Some(&*value) != saved.stack.as_ref());
+    if name != saved.name {
+        labels.retain(|_, value| {
+            Some(&*value) != saved.labels.get(STACK_LABEL) && Some(&*value) != saved.stack.as_ref()
+        });
         let stack = replicas.keys().find_map(|service| view.service_by_name(service)?.spec.stack());
         labels.extend(stack.map(|stack| (STACK_LABEL.to_owned(), stack.to_owned())));
     }
@@ -211,6 +213,17 @@ mod tests {
             mode: SavedMode::Command { service: "db".into() },
             restore_command: command.map(str::to_owned),
             ..SavedVolume::default()
+        }
+    }
+
+    #[test]
+    fn copy_under_another_name_loses_the_label_of_its_stack() {
+        let saved =
+            SavedVolume { labels: [(STACK_LABEL.to_owned(), "shop".to_owned())].into(), ..dump(None) };
+        for (name, expected) in [("data", 1), ("staging_data", 0)] {
+            let volume = RestoredVolume { name: name.into(), ..RestoredVolume::default() };
+
+            assert_eq!(redirect(&parse("node a"), &saved, &volume).labels.len(), expected, "{name}");
         }
     }
 

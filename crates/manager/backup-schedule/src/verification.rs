@@ -58,7 +58,7 @@ impl Backups {
         let damaged = view.backup_record_or_new(&BackupSubject::Verification).damaged;
         drop(view);
         let mut results = Results::new();
-        for (name, snapshots) in self.required(&target, stack).await? {
+        for (name, snapshots) in self.required(&control.view(), &target, stack).await? {
             // A part may miss the known damage.
             let subset = if damaged.contains(&name) { Subset::ALL } else { subset };
             let result = self.check(&target, &name, &snapshots, subset, progress).await;
@@ -75,11 +75,16 @@ impl Backups {
     }
 
     /// Returns the snapshots that the backups of a stack need, or all backups.
-    async fn required(&self, target: &BackupTarget, stack: Option<&str>) -> Result<Snapshots, Error> {
+    async fn required(
+        &self,
+        view: &View,
+        target: &BackupTarget,
+        stack: Option<&str>,
+    ) -> Result<Snapshots, Error> {
         self.cache.send_modify(|manifests| manifests.clear());
         let mut manifests = self.list(target).await?;
         if let Some(stack) = stack {
-            manifests.retain(|it| it.volumes().iter().any(|volume| volume.stack.as_deref() == Some(stack)));
+            manifests.retain(|it| it.volumes().iter().any(|volume| volume.stacks(view).contains(stack)));
             if manifests.is_empty() {
                 return Err(Error::NoBackup(stack.to_owned()));
             }

@@ -20,7 +20,7 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
     // The copies of a group fail together.
     for group in BackupGroup::all(view) {
         let first = group.copies.iter().find_map(|copy| {
-            let stack = copy.stack.clone().unwrap_or_default();
+            let stack = copy.stacks.first().cloned().unwrap_or_default();
             let object = Object { stack, ..Object::new(ObjectKind::Volume, &copy.name, &copy.name) };
             failing(view, &copy.subject(), &copy.policy.schedule, object, now)
         });

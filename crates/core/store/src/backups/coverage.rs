@@ -35,7 +35,8 @@ pub struct CoveredCopy {
     pub name: String,
     pub node: NodeId,
     pub id: VolumeId,
-    pub stack: Option<String>,
+    /// See [`View::stacks_of_copy`].
+    pub stacks: BTreeSet<String>,
     pub replicas: Replicas,
     pub policy: BackupPolicy,
     /// Set if its node no longer has it, so that a run fails.
@@ -79,7 +80,7 @@ impl BackupGroup {
     }
 
     pub fn has_stack(&self, stack: &str) -> bool {
-        self.copies.iter().any(|copy| copy.stack.as_deref() == Some(stack))
+        self.copies.iter().any(|copy| copy.stacks.contains(stack))
     }
 }
 
@@ -117,11 +118,14 @@ fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
             if view.node(node).is_none() && !copy.replicas.keys().any(|service| users.contains(service)) {
                 continue;
             }
-            let (name, stack, options) = (binding.name.clone(), users.stack(), users.options());
+            let (name, options) = (binding.name.clone(), users.options());
+            let stacks = BTreeSet::from_iter(
+                view.stacks_of_copy(&name, &copy.replicas).into_iter().map(str::to_owned),
+            );
             let is_enabled = options.is_enabled != Some(false);
             let Some(id) = id.filter(|_| is_enabled) else {
                 let reason = if is_enabled { UncoveredReason::NotCreated } else { UncoveredReason::Disabled };
-                let service = copy.replicas.keys().next().cloned();
+                let (service, stack) = (copy.replicas.keys().next().cloned(), stacks.first().cloned());
                 uncovered.push(Uncovered { name, service, node: Some(node), stack, reason });
                 continue;
             };
@@ -137,7 +141,7 @@ fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
             let services =
                 copy.replicas.keys().filter(|it| users.contains(it) || view.service_by_name(it).is_none());
             let covered =
-                CoveredCopy { name, node, id, stack, replicas: copy.replicas.clone(), policy, is_lost };
+                CoveredCopy { name, node, id, stacks, replicas: copy.replicas.clone(), policy, is_lost };
             insert(by_node.entry((node, is_directory)).or_default(), services.collect(), covered);
         }
     }

@@ -28,14 +28,6 @@ impl<'a> Users<'a> {
         self.mounts.iter().any(|(spec, _)| spec.name == service)
     }
 
-    /// Returns the stack that has created the volume, or else that of a service.
-    pub(super) fn stack(&self) -> Option<String> {
-        let reported = self.view.node(self.node).and_then(|node| node.volume(self.name)?.stack());
-        let of_service =
-            || self.mounts.iter().find_map(|(spec, _)| spec.labels.get(model::STACK_LABEL).cloned());
-        reported.map(str::to_owned).or_else(of_service)
-    }
-
     /// Returns the options for this volume, then those for all volumes of its services.
     pub(super) fn options(&self) -> BackupOptions {
         // A service that does not name the volume cannot turn off the backup, or the freeze, for another one.

@@ -98,8 +98,8 @@ pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
             let is_bound =
                 view.volume_binding(&volume.name).is_some_and(|it| it.copies.contains_key(&node.id));
             if !is_bound && !named.contains(&volume.name) {
-                let (name, stack) = (volume.name.clone(), volume.stack().map(str::to_owned));
-                found.push(Uncovered { name, service: None, node: Some(node.id), stack, reason });
+                let name = volume.name.clone();
+                found.push(Uncovered { name, service: None, node: Some(node.id), stack: None, reason });
             }
         }
     }

@@ -36,8 +36,11 @@ async fn history(app: App, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
     let (backups, target) = (app.backend.backups()?, configured(&view)?);
     let (mut manifests, unreadable) = backups.list_all(target).await?;
-    let mut entries =
-        of_stack(&view, manifests.iter().rev().flat_map(contents).collect(), query.text("stack"))?;
+    let mut entries = of_stack(
+        &view,
+        manifests.iter().rev().flat_map(|it| contents(&view, it)).collect(),
+        query.text("stack"),
+    )?;
     let listed: BTreeSet<String> = entries.iter().map(|entry| entry.id.clone()).collect();
     manifests.retain(|manifest| listed.contains(&manifest.id));
     let incomplete = backups.incomplete(target, &manifests).await?;
@@ -56,7 +59,7 @@ async fn history(app: App, query: Query) -> RouteResult {
 /// A removed stack is known for as long as it has entries.
 fn of_stack(view: &View, mut entries: Vec<BackupEntry>, stack: &str) -> Result<Vec<BackupEntry>, ApiError> {
     if !stack.is_empty() {
-        entries.retain(|entry| entry.stack == stack);
+        entries.retain(|entry| entry.stack.split(',').any(|own| own == stack));
         if entries.is_empty() && view.services_of_stack(stack).next().is_none() {
             return Err(ApiError::not_found(format!(
                 "stack {stack} not found: `drover backup ls --all` also lists the backups of removed stacks"
@@ -88,7 +91,7 @@ fn image_volumes(app: &App, view: &View) -> Vec<BackupEntry> {
     entries
 }
 
-fn contents(manifest: &Manifest) -> Vec<BackupEntry> {
+fn contents(view: &View, manifest: &Manifest) -> Vec<BackupEntry> {
     let entry = |name: &str, size_bytes: u64| BackupEntry {
         name: name.to_owned(),
         id: manifest.id.clone(),
@@ -99,7 +102,7 @@ fn contents(manifest: &Manifest) -> Vec<BackupEntry> {
         ..BackupEntry::default()
     };
     let volumes = manifest.volumes().iter().map(|volume| BackupEntry {
-        stack: volume.stack.clone().unwrap_or_default(),
+        stack: Vec::from_iter(volume.stacks(view)).join(","),
         node: volume.host.clone(),
         ..entry(&volume.name, volume.size_bytes)
     });
@@ -137,7 +140,7 @@ fn is_replaced(view: &View, mount: &Uncovered) -> bool {
 
 fn covered(view: &View, copy: &CoveredCopy, now: Timestamp) -> BackupEntry {
     let mut entry = BackupEntry {
-        stack: copy.stack.clone().unwrap_or_default(),
+        stack: Vec::from_iter(copy.stacks.iter().map(String::as_str)).join(","),
         node: node_name(view, copy.node),
         mode: copy.policy.mode.as_str().to_owned(),
         keep: copy.policy.keep.to_string(),

@@ -31,11 +31,7 @@ async fn preview(app: App, query: Query) -> RouteResult {
     let at = whole_run(at, &manifests)?;
     let removed = backups.find_removed_stack(&view, &manifests, &scope, &at).await?;
     let steps = Steps::plan(&view, (&manifests, &unreadable), (&scope, &at), removed.as_ref());
-    let mut report = RestoreReport {
-        notes: steps.skipped.clone(),
-        remaining: steps.refused.clone(),
-        ..RestoreReport::default()
-    };
+    let mut report = RestoreReport { remaining: steps.refused.clone(), ..RestoreReport::default() };
     let mut entries = Vec::new();
     for step in &steps.steps {
         if let VolumeAction::Restore(restore) = &step.action {
@@ -44,7 +40,7 @@ async fn preview(app: App, query: Query) -> RouteResult {
         }
     }
     entries.extend(removed.as_ref().map(RemovedStack::describe));
-    restore_plan::groups(&view, &manifests, &scope, &at, &mut report);
+    restore_plan::groups(&view, &manifests, (&scope, &at), removed.as_ref(), &mut report);
     let notes = report.notes.into_iter().chain(report.remaining);
     entries.extend(notes.map(|details| BackupEntry { details, ..BackupEntry::default() }));
     Ok(respond::ok(&entries))
@@ -73,7 +69,13 @@ async fn restore(app: App, query: Query) -> RouteResult {
         let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };
         let replicas = execute(&control, steps, client, &mut report).await?;
         // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
-        restore_plan::groups(&control.linearizable_view().await?, &manifests, &scope, &at, &mut report);
+        restore_plan::groups(
+            &control.linearizable_view().await?,
+            &manifests,
+            (&scope, &at),
+            removed.as_ref(),
+            &mut report,
+        );
         finish(&control, &scope, replicas, client, &mut report).await;
         Ok(report)
     }))
@@ -111,14 +113,13 @@ pub(super) fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
 /// Executes the steps, also after one has failed, so that one damaged backup does not delay the others.
 async fn execute(
     control: &Control,
-    Steps { steps, refused, skipped }: Steps,
+    Steps { steps, refused }: Steps,
     client: OperationClient<'_>,
     report: &mut RestoreReport,
 ) -> Result<AwaitedReplicas, ApiError> {
     let actions = steps.iter().map(|step| step.action.clone()).collect();
     let mut replicas = AwaitedReplicas::default();
     report.remaining.extend(refused);
-    report.notes.extend(skipped);
     let Outcomes { operations, earlier_notes } = control.run_operations(actions, client).await?;
     for (step, operation) in steps.into_iter().zip(operations) {
         if let Some(failure) = operation.failure() {

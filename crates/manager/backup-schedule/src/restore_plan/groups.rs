@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::PlacedCopy;
 use engine_json::{RestoreReport, Time};
-use model::{BackupSubject, BoundCopy, NodeId, RestoredVolume, VolumeRestore};
+use model::{BackupSubject, BoundCopy, NodeId, Replicas, RestoredVolume, VolumeRestore};
 use store::View;
 
+use super::RemovedStack;
 use crate::{BackupSelector, Content, Manifest, SavedMode, SavedVolume, choose};
 
 /// The copies that are restored.
@@ -45,8 +46,8 @@ pub fn state_manifest<'a>(view: &View, manifests: &'a [Manifest]) -> Option<&'a 
 pub fn groups(
     view: &View,
     manifests: &[Manifest],
-    scope: &Scope,
-    at: &BackupSelector,
+    (scope, at): (&Scope, &BackupSelector),
+    removed: Option<&RemovedStack>,
     report: &mut RestoreReport,
 ) -> Vec<Group> {
     let mut copies = PlacedCopy::all(view);
@@ -60,7 +61,14 @@ pub fn groups(
                     .push(format!("wait until the move or restore of volume {} has ended", binding.name));
             }
         }
-        Scope::Stack(stack) => copies = stack_copies(view, manifests, stack, copies),
+        Scope::Stack(stack) => {
+            copies = stack_copies(view, manifests, stack, removed);
+            copies.retain(|copy| {
+                let refusal = describe_shared(view, stack, copy);
+                report.remaining.extend(refusal.clone());
+                refusal.is_none()
+            });
+        }
     }
     let mut groups = BTreeMap::<(&str, NodeId), Group>::new();
     for copy in copies {
@@ -95,23 +103,23 @@ pub fn groups(
     groups
 }
 
-/// Returns the service that has saved the dump of a group, if the stack has gone on without it and its volumes.
-pub fn retired_dump_service<'a>(view: &View, scope: &Scope, group: &'a Group) -> Option<&'a str> {
-    let Scope::Stack(stack) = scope else { return None };
-    view.services_of_stack(stack).next()?;
-    if group.copies.iter().any(|copy| !copy.services(view).is_empty()) {
+/// Describes a copy whose restore would also replace the data of another stack.
+fn describe_shared(view: &View, stack: &str, copy: &PlacedCopy) -> Option<String> {
+    let other = view.stacks_of_copy(&copy.name, &copy.bound.replicas).into_iter().find(|it| *it != stack)?;
+    if copy.is_unavailable(view) {
         return None;
     }
-    group.manifest.volumes().iter().find_map(|saved| match &saved.mode {
-        SavedMode::Command { service } if view.service_by_name(service).is_none() => Some(service.as_str()),
-        _ => None,
-    })
+    Some(format!(
+        "{} stays as it is, since stack {other} uses it: to restore it anyway, run `drover volume restore --only {}`",
+        model::describe_binding(&copy.name),
+        copy.name
+    ))
 }
 
 /// Describes a stack that has no volumes to restore.
 pub fn describe_unsaved_stack(view: &View, manifests: &[Manifest], scope: &Scope) -> Option<String> {
     let Scope::Stack(stack) = scope else { return None };
-    stack_copies(view, manifests, stack, PlacedCopy::all(view))
+    stack_copies(view, manifests, stack, None)
         .is_empty()
         .then(|| format!("stack {stack} has no backup: see `drover backup ls`"))
 }
@@ -132,18 +140,29 @@ fn has_renamed_replicas(view: &View, saved: &SavedVolume, copy: &PlacedCopy) -> 
         && copy.services(view).iter().any(|service| service.spec.stack() == saved.stack.as_deref())
 }
 
-/// Returns the bound copies of a stack, and the saved ones of its volumes that were removed.
+/// Returns the bound copies that a stack mounts, and the saved ones of its volumes that were removed.
+///
+/// A removed stack has the mounts of its saved services. Without those, only the manifests know its volumes.
 fn stack_copies(
     view: &View,
     manifests: &[Manifest],
     stack: &str,
-    mut copies: Vec<PlacedCopy>,
+    removed: Option<&RemovedStack>,
 ) -> Vec<PlacedCopy> {
-    let volumes = manifests.iter().rev().flat_map(Manifest::volumes);
-    let volumes: Vec<&SavedVolume> = volumes.filter(|saved| saved.stack.as_deref() == Some(stack)).collect();
+    let state = removed.map_or(view, |removed| &removed.state);
+    let has_services = state.services_of_stack(stack).next().is_some();
+    let is_mounted = |name: &str, replicas: &Replicas| state.stacks_of_copy(name, replicas).contains(stack);
+    let mut volumes = Vec::from_iter(manifests.iter().rev().flat_map(Manifest::volumes));
+    volumes.retain(|saved| {
+        if has_services {
+            is_mounted(&saved.name, &saved.replicas)
+        } else {
+            saved.stacks(view).contains(stack)
+        }
+    });
+    let mut copies = PlacedCopy::all(view);
     copies.retain(|copy| {
-        volumes.iter().any(|saved| is_of(view, saved, copy))
-            || copy.services(view).iter().any(|service| service.spec.stack() == Some(stack))
+        is_mounted(&copy.name, &copy.bound.replicas) || volumes.iter().any(|saved| is_of(view, saved, copy))
     });
     for saved in volumes.into_iter().filter(|saved| view.volume_binding(&saved.name).is_none()) {
         if let Ok(node) = saved.node.parse::<NodeId>()
@@ -240,7 +259,7 @@ mod tests {
             let (at, mut report) =
                 (BackupSelector::Time(Timestamp::from_seconds(seconds).into()), RestoreReport::default());
 
-            let groups = groups(&view, &manifests, scope, &at, &mut report);
+            let groups = groups(&view, &manifests, (scope, &at), None, &mut report);
 
             let texts: Vec<_> =
                 groups.iter().map(|it| format!("{}: {}", it.manifest.id, it.names())).collect();
@@ -255,6 +274,43 @@ mod tests {
     }
 
     #[test]
+    fn stack_gets_the_copies_that_it_mounts_whichever_stack_the_manifest_names() {
+        let (of_shop, of_staging) = ("db stack=shop volume=data", "db stack=shop_staging volume=data");
+        for (services, saved_services, stack, expected, remaining) in [
+            (of_staging, "", "shop_staging", "data", ""),
+            (of_staging, "", "shop", "", ""),
+            ("db stack=shop_staging volume=data | app stack=shop", "", "shop", "", ""),
+            ("db stack=shop", "", "shop", "", ""),
+            ("db stack=shop volume=data | web stack=blog volume=data", "", "shop", "", "stack blog uses it"),
+            ("db stack=shop volume=data | web stack=blog volume-ro=data", "", "shop", "data", ""),
+            ("db stack=shop volume=data | web stack=blog volume-ro=data", "", "blog", "", ""),
+            ("", of_shop, "shop", "data", ""),
+            ("", of_staging, "shop_staging", "data", ""),
+            ("", "db stack=shop_staging volume=data | app stack=shop", "shop", "", ""),
+            ("web stack=blog volume=data", of_shop, "shop", "", "stack blog uses it"),
+        ] {
+            let view = parse(&format!("node a volume=data:x | bound data a:x=db.1+web.1 | {services}"));
+            let removed = (!saved_services.is_empty()).then(|| RemovedStack {
+                name: stack.to_owned(),
+                manifest: manifest(1, &[]),
+                state: parse(saved_services),
+            });
+            let (scope, mut report) = (Scope::Stack(stack.to_owned()), RestoreReport::default());
+            let (manifests, at) = ([manifest(1, &["data"])], BackupSelector::Newest);
+
+            let groups = groups(&view, &manifests, (&scope, &at), removed.as_ref(), &mut report);
+
+            let (names, text) =
+                (String::from_iter(groups.iter().map(Group::names)), report.remaining.concat());
+            assert_eq!(names, expected, "{stack}: {services} / {saved_services}");
+            assert!(
+                text.contains(remaining) && text.is_empty() == remaining.is_empty(),
+                "{services}: {text}"
+            );
+        }
+    }
+
+    #[test]
     fn backup_applies_to_a_renamed_service_whose_copy_has_another_id() {
         for (stack, slot, expected) in [("shop", 1, 1), ("shop", 2, 0), ("blog", 1, 0)] {
             let view = parse(&format!(
@@ -263,7 +319,8 @@ mod tests {
             let (scope, at) =
                 (Scope::Stack("shop".to_owned()), BackupSelector::Time(Timestamp::from_seconds(9).into()));
 
-            let groups = groups(&view, &[manifest(1, &["data"])], &scope, &at, &mut RestoreReport::default());
+            let groups =
+                groups(&view, &[manifest(1, &["data"])], (&scope, &at), None, &mut RestoreReport::default());
 
             assert_eq!(groups.len(), expected, "{stack} {slot}");
         }

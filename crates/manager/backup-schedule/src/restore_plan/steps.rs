@@ -15,8 +15,6 @@ use crate::{BackupSelector, Manifest, Unreadable, check_choice};
 pub struct Steps {
     pub steps: Vec<Step>,
     pub refused: Vec<String>,
-    /// The notes on backups that the stack no longer needs.
-    pub skipped: Vec<String>,
 }
 
 /// An operation, with the backup that it reads.
@@ -42,15 +40,7 @@ impl Steps {
         plan.steps.extend(removed.map(|stack| &stack.manifest).or(state).map(Step::images));
         let kind =
             if *scope == Scope::Unavailable { RestoreKind::ReplaceUnavailable } else { RestoreKind::Replace };
-        for group in groups::groups(view, manifests, scope, at, &mut RestoreReport::default()) {
-            let services = removed.map_or(view, |stack| &stack.state);
-            if let Some(service) = groups::retired_dump_service(services, scope, &group) {
-                let names = group.names();
-                plan.skipped.push(format!(
-                    "{names} is not restored: the stack no longer has {service}, which loads its dump"
-                ));
-                continue;
-            }
+        for group in groups::groups(view, manifests, (scope, at), removed, &mut RestoreReport::default()) {
             let checked = check_choice(&group.manifest, at, unreadable).map_err(Error::from);
             match checked.and_then(|()| to_restore(view, &group.manifest)) {
                 Ok(restore) => {

@@ -131,11 +131,14 @@ impl VolumeRequest {
     }
 }
 
-/// Returns the volumes of a backup, without those that now belong to other services than the named one does.
+/// Returns the volumes of a backup, without those that now belong to other services or stacks than the named one does.
 fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Vec<SavedVolume> {
+    let stacks =
+        |name: &str| view.volume_binding(name).map(|it| view.stacks_of_binding(it)).unwrap_or_default();
     let is_included = |saved: &&SavedVolume| {
         // A directory of data does not take the checkout along that contains it.
         let is_sibling = !is_inside(&named.name, &saved.name)
+            && stacks(&saved.name).is_subset(&stacks(&named.name))
             && control::accompanies(view, &to_volume(saved), &to_volume(named));
         saved.name == named.name || is_inside(&saved.name, &named.name) || is_sibling
     };
@@ -246,6 +249,24 @@ mod tests {
     use engine_json::Time;
 
     use super::*;
+
+    #[test]
+    fn volume_takes_no_volume_of_another_stack_along() {
+        let volumes = ["data", "shared"].map(|name| SavedVolume {
+            name: name.into(),
+            replicas: [("db".to_owned(), [1].into())].into(),
+            ..SavedVolume::default()
+        });
+        let manifest = Manifest::new(Time::from_nanoseconds(1), Content::Volumes(volumes.to_vec()));
+        for (stack, expected) in [("shop", 2), ("blog", 1)] {
+            let view = testkit::notation::parse(&format!(
+                "node a | db stack=shop volume=data volume=shared | web stack={stack} volume=shared \
+                 | bound data a:x=db.1 | bound shared a:y=db.1+web.1"
+            ));
+
+            assert_eq!(present_group(&view, &manifest, &volumes[0]).len(), expected, "{stack}");
+        }
+    }
 
     #[test]
     fn oldest_backup_is_offered() {
