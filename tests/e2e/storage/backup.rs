@@ -246,6 +246,10 @@ fn tasks_and_nodes_continue_after_a_restore() {
         tasks.iter().any(|task| task.is_running() && task.node == "m2")
     });
     assert_eq!(lab.drover("m2", "exec reader.1 cat /run/secrets/key").success(), "hidden");
+    let is_confined = || lab.sh("m2", "nft list table ip drover").success().contains("confinement_forward");
+    assert!(is_confined());
+    lab.drover("m2", "backup resume").success();
+    eventually("the confinement ends", || if is_confined() { Err("confined".to_owned()) } else { Ok(()) });
     worker_reconnects_at_the_former_address(&lab);
     on_worker.on_host("m2").wait_until_running(1);
     former_manager_stays_out_until_it_joins_again(&lab, &unlock_key);

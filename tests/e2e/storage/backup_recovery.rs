@@ -46,16 +46,33 @@ fn stack_returns_on_a_new_host_and_a_rehearsal_changes_nothing() {
     let saved = target.contents("");
 
     let init = format!("swarm init --advertise-addr {} --restore {}", lab.address("m2"), target.arguments());
-    new.run(&init).prints(&["Swarm restored", "drover backup restore --all"]);
-    new.run("backup restore --all").prints(&["restored shop_data on node m2", "The restore is complete."]);
+    for output in [
+        new.run(&init).prints(&["Swarm restored", "drover backup restore --all"]),
+        new.run("backup restore --all")
+            .prints(&["restored shop_data on node m2", "The restore is complete."]),
+    ] {
+        let last_line = output.lines().last().unwrap();
+        assert!(last_line.contains("outside the cluster until you run `drover backup resume`"), "{output}");
+    }
 
     let read = "exec shop_app.1 cat /built /site/page /data/rows /run/secrets/token";
     new.wait_for_output(read, "built\nshipped\nwritten\nsecret");
     rehearse(new);
     new.run(&format!("backup target set {}", target.arguments())).success();
     assert_eq!(target.contents(""), saved);
+    // The server of the target stands for a system outside the cluster.
+    let connect = format!("exec shop_app.1 nc -w 5 {} 9000 -e true", lab.address("m2"));
+    new.run(&connect).fails_with(&[]);
+    eventually("the confinement is reported", || {
+        let report = new.run("why").stdout;
+        if report.contains("reach nothing outside") { Ok(()) } else { Err(report) }
+    });
+    let tasks = || new.run("service ps --quiet shop_app").success();
+    let confined_tasks = tasks();
 
     new.run("backup resume").prints(&["Backups and scheduled jobs are resumed."]);
+    eventually("the task connects", || new.run(&connect).into_result());
+    assert_eq!(tasks(), confined_tasks);
     eventually("the job runs", || new.run("volume inspect reports").into_result());
     new.run("backup run shop").prints(&["Saved shop_data on m2"]);
 

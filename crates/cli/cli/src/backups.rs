@@ -25,7 +25,7 @@ pub enum Command {
     Ls(ls::Arguments),
     /// Restore the volumes of a stack, a removed stack, or all that is lost
     Restore(restore::Arguments),
-    /// Let a restored cluster write to its target, and start its scheduled jobs
+    /// Let a restored cluster connect to the outside, write to its target, and start its scheduled jobs
     Resume(resume::Arguments),
     /// Delete all backups of volumes that are no longer covered
     #[command(visible_alias = "remove")]

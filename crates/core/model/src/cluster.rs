@@ -48,6 +48,8 @@ pub struct Cluster {
     pub registry_logins: Vec<crate::RegistryLogin>,
     /// Written by: `control`.
     pub backup_target: Option<crate::BackupTarget>,
+    /// The time of the restore, until `backup resume`; read it through `View::restored_at`. Written by: `control`.
+    pub restored_at: Option<Timestamp>,
     /// Written by: `acme`.
     pub acme_account: Option<crate::AcmeAccount>,
     /// The names whose address records follow the nodes. Written by: `control`, which adds and removes them, and `dns-records`.
@@ -287,6 +289,7 @@ mod tests {
             data_path_port: 4789,
             archive_key: Default::default(),
             backup_target: None,
+            restored_at: None,
             last_subnet: None,
             last_vni: None,
             removed_nodes: BTreeMap::new(),

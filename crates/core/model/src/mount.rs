@@ -110,16 +110,16 @@ impl MountKind {
     }
 }
 
-/// The types of file systems that several nodes mount at the same time.
-const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"];
-
 impl Mount {
+    /// The types of file systems that several nodes mount at the same time.
+    pub const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"];
+
     /// Returns `true` for a volume whose options name a network file system.
     pub fn is_network_volume(&self) -> bool {
         let MountKind::Volume(VolumeOptions { driver: Some((_, options)), .. }) = &self.kind else {
             return false;
         };
-        options.get("type").is_some_and(|kind| NETWORK_FILE_SYSTEMS.contains(&kind.as_str()))
+        options.get("type").is_some_and(|kind| Self::NETWORK_FILE_SYSTEMS.contains(&kind.as_str()))
     }
 
     /// Returns the options of a volume that has a name, and is therefore kept after its container.

@@ -26,7 +26,14 @@ impl View {
 
     /// Returns `true` if the cluster was restored and has not been resumed.
     pub fn is_rehearsal(&self) -> bool {
-        self.backup_target().is_some_and(|target| target.access == TargetAccess::Restored)
+        self.restored_at().is_some()
+    }
+
+    /// Returns the time of the restore, until the cluster is resumed.
+    pub fn restored_at(&self) -> Option<Timestamp> {
+        // State of format 6 has it only in its target.
+        let target = self.backup_target().filter(|target| target.access == TargetAccess::Restored);
+        self.cluster()?.restored_at.or(target.map(|target| target.set_at))
     }
 
     pub fn backup_record(&self, subject: &BackupSubject) -> Option<&Arc<BackupRecord>> {

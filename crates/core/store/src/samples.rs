@@ -26,6 +26,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         data_path_port: 4789,
         archive_key: Default::default(),
         backup_target: None,
+        restored_at: None,
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

@@ -238,7 +238,10 @@ fn add_task(services: &mut BTreeMap<ServiceId, ServiceExtent>, task: &Task) {
 /// Returns `true` if two versions of the cluster object differ in nothing that a plan depends on.
 fn is_planned_alike(old: &model::Cluster, new: &model::Cluster) -> bool {
     let access = |cluster: &model::Cluster| cluster.backup_target.as_ref().map(|target| target.access);
-    old.spec == new.spec && old.format == new.format && access(old) == access(new)
+    old.spec == new.spec
+        && old.format == new.format
+        && access(old) == access(new)
+        && old.restored_at == new.restored_at
 }
 
 #[cfg(test)]

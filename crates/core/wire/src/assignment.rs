@@ -262,7 +262,7 @@ pub struct AssignedNode {
     pub data_path: AssignedDataPath,
 }
 
-/// The encryption and the MTU of a node's traffic to other nodes.
+/// The encryption and the MTU of a node's traffic to other nodes, and the confinement of its tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AssignedDataPath {
     /// Only for other nodes: the public key in use.
@@ -273,6 +273,8 @@ pub struct AssignedDataPath {
     pub tunnel: Option<Box<AssignedTunnel>>,
     /// Only for the node itself: the path MTU of the cluster.
     pub path_mtu: Option<u32>,
+    /// Only for the node itself: its tasks may reach nothing outside the cluster.
+    pub is_confined: bool,
 }
 
 /// The tunnel of the receiving node.

@@ -57,13 +57,13 @@ paths:
   /drover/backups/resume:
     post:
       operationId: resumeBackups
-      summary: Take over a read-only target, and start scheduled jobs
+      summary: End the confinement of a restored cluster, and take over a read-only target
       x-drover-extension: true
       parameters:
         - {name: force, in: query, schema: {type: boolean}, description: Takes it over even if another cluster has written later backups.}
       responses:
         '200':
-          description: The target belongs to this cluster. The warnings name the volumes that are not restored.
+          description: The cluster is resumed, and owns its target if it has one. The warnings name the volumes that are not restored.
           content:
             application/json:
               schema:

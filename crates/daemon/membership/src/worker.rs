@@ -168,6 +168,7 @@ async fn remove_tasks(host: &dyn WorkerEnvironment) {
     }
     while removals.join_next().await.is_some() {}
     runtime.set_bound_volumes(Default::default());
+    runtime.set_confined(false);
     runtime.set_max_pauses(Default::default());
     runtime.set_project_sources(Default::default(), Default::default());
     host.remove_networks().await;

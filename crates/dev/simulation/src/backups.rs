@@ -164,7 +164,7 @@ fn rehearse(cluster: &mut Cluster) {
     call(cluster, |backups, control| async move {
         let target = current_target(&control)?;
         let owner = backups.take_over(&target, &control.view()).await?;
-        Ok(control.resume_backups(owner).await?)
+        Ok(control.resume_backups(Some(owner)).await?)
     });
     assert_eq!(failures_of_run(cluster), 0);
 }

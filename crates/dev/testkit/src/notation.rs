@@ -162,6 +162,7 @@ fn default_cluster() -> Cluster {
         data_path_port: 4789,
         archive_key: Default::default(),
         backup_target: None,
+        restored_at: None,
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

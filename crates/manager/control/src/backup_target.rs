@@ -38,10 +38,11 @@ impl Control {
         self.proposer.update(remove).await.map(drop)
     }
 
-    /// Makes the target writable, after it was claimed for `owner`, and lets scheduled jobs start.
-    pub async fn resume_backups(&self, owner: String) -> Result<(), Error> {
+    /// Ends a rehearsal, and makes the target writable, after it was claimed for `owner`. A cluster without a target needs
+    /// no owner.
+    pub async fn resume_backups(&self, owner: Option<String>) -> Result<(), Error> {
         let now = (self.clock)();
-        self.proposer.update(|view| resume(view, &owner, now)).await.map(drop)
+        self.proposer.update(|view| resume(view, owner.as_deref(), now)).await.map(drop)
     }
 
     /// Asks for a backup of the state, and of the volumes of a stack or of all. Returns its time and its subjects.
@@ -81,21 +82,19 @@ fn set(view: &View, mut target: BackupTarget, now: Timestamp) -> Result<Vec<Chan
 
 fn remove(view: &View) -> Result<Vec<Change>, Error> {
     find_target(view)?;
-    if view.is_rehearsal() {
-        return Err(refusal(
-            "the cluster was restored, and would start its scheduled jobs without a target: run `drover backup resume` \
-             first, after `drover backup target set` with another target if the original cluster still exists",
-        ));
-    }
     Ok(cleared_records(view).chain([replacement(view, None)?]).collect())
 }
 
-fn resume(view: &View, owner: &str, now: Timestamp) -> Result<Vec<Change>, Error> {
-    let current = find_target(view)?;
-    let set_at = if current.is_read_only() { now } else { current.set_at };
-    let target =
-        BackupTarget { access: TargetAccess::ReadWrite, owner: owner.to_owned(), set_at, ..current.clone() };
-    Ok(vec![replacement(view, Some(target))?])
+fn resume(view: &View, owner: Option<&str>, now: Timestamp) -> Result<Vec<Change>, Error> {
+    let mut cluster = Cluster { restored_at: None, ..find_cluster(view)?.clone() };
+    if let Some(target) = &mut cluster.backup_target {
+        let owner = owner.ok_or_else(|| refusal("the backup target has changed meanwhile: try again"))?;
+        if target.is_read_only() {
+            target.set_at = now;
+        }
+        (target.access, target.owner) = (TargetAccess::ReadWrite, owner.to_owned());
+    }
+    Ok(vec![Change::Put(cluster.into())])
 }
 
 fn subjects_of(view: &View, stack: Option<&str>) -> Result<Vec<BackupSubject>, Error> {
@@ -129,7 +128,9 @@ fn find_target(view: &View) -> Result<&BackupTarget, Error> {
 }
 
 fn replacement(view: &View, backup_target: Option<BackupTarget>) -> Result<Change, Error> {
-    Ok(Change::Put(Cluster { backup_target, ..find_cluster(view)?.clone() }.into()))
+    Ok(Change::Put(
+        Cluster { backup_target, restored_at: view.restored_at(), ..find_cluster(view)?.clone() }.into(),
+    ))
 }
 
 fn refusal(message: impl Into<String>) -> Error {
@@ -161,13 +162,26 @@ mod tests {
         });
 
         for path in ["/a", "/b"] {
+            apply(&mut view, remove);
             apply(&mut view, |view| set(view, target(path), NOW));
-            assert!(view.is_rehearsal() && remove(&view).is_err() && subjects_of(&view, None).is_err());
+            assert!(view.is_rehearsal() && subjects_of(&view, None).is_err());
         }
-        apply(&mut view, |view| resume(view, "new", NOW));
+        apply(&mut view, |view| resume(view, Some("new"), NOW));
 
         assert_eq!(subjects_of(&view, None), Ok(vec![BackupSubject::State]));
         assert_eq!(subjects_of(&view, Some("shop")), Err(Error::not_found("stack", "shop")));
+    }
+
+    #[test]
+    fn rehearsal_without_a_target_is_resumed() {
+        let mut view = parse("cluster restored=60s | node a");
+        assert!(resume(&view, None, NOW).is_err());
+        apply(&mut view, remove);
+        assert!(view.is_rehearsal());
+
+        apply(&mut view, |view| resume(view, None, NOW));
+
+        assert!(!view.is_rehearsal());
     }
 
     #[test]

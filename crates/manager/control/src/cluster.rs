@@ -73,6 +73,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         data_path_port,
         archive_key: Default::default(),
         backup_target: None,
+        restored_at: None,
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

@@ -54,7 +54,7 @@ pub fn view_from_target(mut view: View, origin: StateOrigin, now: Timestamp) -> 
 }
 
 /// Returns the state of a backup with a new manager. Nodes, the list of revoked ones and the epoch of tunnels change, and
-/// DNS names are suspended. A cluster with a target becomes a rehearsal, and ends the runs of its scheduled jobs.
+/// DNS names are suspended. The cluster becomes a rehearsal, and ends the runs of its scheduled jobs.
 ///
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
@@ -76,11 +76,12 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
         for node in view.nodes().filter(|node| is_manager(node)) {
             cluster.record_removed_node(node.id, now);
         }
+        cluster.restored_at = Some(now);
         if let Some(target) = &mut cluster.backup_target {
             (target.access, target.set_at) = (TargetAccess::Restored, now);
-            let jobs = view.services().filter_map(|service| with_ended_runs(service));
-            changes.extend(jobs.map(|service| Change::Put(service.into())));
         }
+        let jobs = view.services().filter_map(|service| with_ended_runs(service));
+        changes.extend(jobs.map(|service| Change::Put(service.into())));
         // The original may still run, and nothing in a backup or its target proves otherwise.
         cluster.dns_names.values_mut().for_each(|name| name.status = model::DnsStatus::Suspended);
         // Nodes may have changed their phase since the backup.
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn dns_names_are_suspended_with_and_without_a_target() {
+    fn restored_cluster_is_a_rehearsal_with_suspended_dns_names_with_and_without_a_target() {
         for backup_target in [None, Some(target("/a"))] {
             let mut backup = parse("node a manager");
             let mut cluster = model::Cluster { backup_target, ..(**backup.cluster().unwrap()).clone() };
@@ -224,6 +225,7 @@ mod tests {
                 restored.cluster().unwrap().dns_names["shop.test"].status,
                 model::DnsStatus::Suspended
             );
+            assert_eq!(restored.restored_at(), Some(NOW));
             assert_eq!(crate::suspended_dns_names(&restored).len(), 1);
         }
     }

@@ -2,16 +2,15 @@
 
 use engine_json::Time;
 use model::{
-    BackupMode, BackupSchedule, BackupSubject, BackupTarget, HostDirectories, NodeId, Retention,
-    TargetAccess, Timestamp,
+    BackupMode, BackupSchedule, BackupSubject, BackupTarget, HostDirectories, NodeId, Retention, Timestamp,
 };
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, name_some};
 use store::{BackupGroup, Coverage, Uncovered, UncoveredReason, View};
 
 pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
-    let Some(target) = view.backup_target() else { return Vec::new() };
+    let Some(target) = view.backup_target() else { return Vec::from_iter(suspended(view)) };
     let mut found = Vec::from_iter(verification(view));
-    if let Some(suspended) = suspended(target) {
+    if let Some(suspended) = suspended(view) {
         found.push(suspended);
         return found;
     }
@@ -114,22 +113,24 @@ fn verification(view: &View) -> Option<Detected> {
     Some(detected.evidence(record.error.as_ref().filter(|_| !record.damaged.is_empty())))
 }
 
-fn suspended(target: &BackupTarget) -> Option<Detected> {
-    let (cause, text) = match target.access {
-        TargetAccess::ReadWrite => return None,
-        TargetAccess::Foreign => (
-            "it makes no backups, because its target belongs to another cluster",
-            "choose another target with `backup target set`, or take this one over with `backup resume`",
-        ),
-        TargetAccess::Restored => (
-            "it was restored and not resumed: it makes no backups, and starts no scheduled job, unfinished job \
-             or writer of a network volume",
+fn suspended(view: &View) -> Option<Detected> {
+    let (cause, text) = if view.is_rehearsal() {
+        (
+            "it was restored and not resumed: its tasks reach nothing outside the cluster, it makes no backups, and \
+             it starts no scheduled job, unfinished job or writer of a shared file system",
             "if the hosts of its volumes are lost, restore all volumes (docs/operate/backup-and-recovery.md). Unless this is a rehearsal, then run \
              `backup resume`",
-        ),
+        )
+    } else if view.backup_target().is_some_and(BackupTarget::is_read_only) {
+        (
+            "it makes no backups, because its target belongs to another cluster",
+            "choose another target with `backup target set`, or take this one over with `backup resume`",
+        )
+    } else {
+        return None;
     };
-    let risk =
-        "once resumed, this cluster adds and deletes backups in the target: the former cluster must be gone";
+    let risk = "once resumed, this cluster acts as production, and adds and deletes backups in its target: the former \
+                cluster must be gone";
     Some(Detected::new(
         Kind::BackupSuspended,
         Severity::Warning,

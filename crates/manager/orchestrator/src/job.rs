@@ -68,8 +68,7 @@ pub fn may_have_finished(task: &Task) -> bool {
 
 /// Returns `true` during a rehearsal for a version from the restored state, which must not run again on the new nodes.
 fn precedes_rehearsal(view: &View, service: &Service) -> bool {
-    let target = view.backup_target().filter(|_| view.is_rehearsal());
-    target
+    view.restored_at()
         .zip(view.template(service.template_id()))
-        .is_some_and(|(target, template)| template.meta.created_at < target.set_at)
+        .is_some_and(|(restored_at, template)| template.meta.created_at < restored_at)
 }

@@ -90,6 +90,7 @@ impl NetworkController {
             }),
         };
         controller.data_path.adopt()?;
+        controller.table.set_confined(controller.paths.confined.exists())?;
         controller.adopt(rules)?;
         controller.refresh_host_networks()?;
         controller.open_firewall();
@@ -182,6 +183,7 @@ impl HostPaths {
             records: subdir("attached"),
             locals: subdir("local"),
             data_path: subdir("data-path"),
+            confined: subdir("confined"),
             forwarding_was_off: subdir("no-router"),
             ipv6_forwarding_was_off: subdir("no-ipv6-router"),
         };

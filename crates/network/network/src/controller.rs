@@ -74,6 +74,8 @@ pub(crate) struct HostPaths {
     pub(crate) locals: PathBuf,
     /// The record of the filter of the data path port.
     pub(crate) data_path: PathBuf,
+    /// A file that exists while the containers on [`Bridge::Isolated`] are confined.
+    pub(crate) confined: PathBuf,
     /// A file that exists if forwarding was off before the first container was attached.
     pub(crate) forwarding_was_off: PathBuf,
     /// A file that exists if IPv6 forwarding was off before the first network needed it.
@@ -339,6 +341,7 @@ impl NetworkController {
     }
 
     fn build_kernel_side(&self, id: &str, path: &Path, resources: &ContainerResources) -> Result<(), Error> {
+        self.ensure_confinement()?;
         let record = &resources.record;
         let build = self.build_of(id, path, record, &resources.overlays, bridge::is_bridge_netfilter_on());
         build.create()?;
@@ -549,6 +552,7 @@ impl NetworkController {
         result = result.and(self.lock_tunnel().stop().map_err(Error::from));
         result = result.and(self.data_path.remove());
         result = result.and(self.table.remove().map_err(Error::from));
+        result = result.and(self.set_confined(false));
         result = result.and(self.transparent_proxy.remove().map_err(Error::from));
         result = result.and(self.firewall.remove_own_bridges());
         let mut batch = Batch::default();

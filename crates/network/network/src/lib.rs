@@ -17,6 +17,7 @@
 mod adopt;
 mod bridge;
 mod bridge_address;
+mod confinement;
 mod connection_reset;
 mod container;
 mod container_filter;

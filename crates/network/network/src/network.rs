@@ -378,6 +378,18 @@ impl Network {
         self.controller.attached()
     }
 
+    /// Sets whether the containers on [`Bridge::Isolated`] are kept from opening connections to the host and to the
+    /// outside. Their overlays and published ports keep working. Blocks for one transaction; after an error, the next
+    /// check tries again.
+    pub fn set_confined(&self, is_confined: bool) -> Result<(), Error> {
+        self.controller.set_confined(is_confined)
+    }
+
+    /// Returns the setting of [`Network::set_confined`], also that of an earlier process.
+    pub fn is_confined(&self) -> bool {
+        self.controller.table.is_confined()
+    }
+
     /// Returns the subnet of one of the host's own bridges.
     pub fn subnet_of(&self, bridge: Bridge) -> Ipv4Net {
         self.address_on(bridge).network()

@@ -21,7 +21,7 @@ use crate::table::{FORWARD, IS_DNAT};
 /// The name of the set with the addresses of the other nodes.
 pub(crate) const NODES: &str = "nodes";
 const REGISTER: Register = Register::FIRST;
-const INPUT: Hook = Hook { kind: "filter", number: 1, priority: 0 };
+pub(crate) const INPUT: Hook = Hook { kind: "filter", number: 1, priority: 0 };
 /// After source NAT, and before conntrack keeps the entry of a new flow.
 const AFTER_NAT: Hook = Hook { kind: "filter", number: 4, priority: 200 };
 

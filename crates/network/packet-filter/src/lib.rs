@@ -17,6 +17,7 @@
 pub mod balance;
 mod bridge;
 mod bridge_rules;
+mod confinement;
 mod data_path;
 pub mod dns_redirect;
 mod element_format;

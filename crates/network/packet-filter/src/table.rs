@@ -12,7 +12,7 @@ use netlink::nft::{
 use netlink::{Difference, Error, Socket};
 
 use crate::element_format::{ELEMENT_FORMATTER, address_at};
-use crate::{DataPath, HostRules, LocalBridge, Protocol, data_path, host_bridges, local};
+use crate::{DataPath, HostRules, LocalBridge, Protocol, confinement, data_path, host_bridges, local};
 
 /// The tables for the host's own bridges and for those of users' networks, and the one for IPv6.
 pub(crate) const TABLES: [&str; 3] = ["drover", "drover_local", "drover_ipv6"];
@@ -92,6 +92,7 @@ struct TableState {
     rules: TableRules,
     ports: BTreeMap<PublishedPort, Endpoint>,
     data_path: Option<DataPath>,
+    is_confined: bool,
     /// `false` before the table is created and after it is removed.
     is_enabled: bool,
     verified: VerifiedGeneration,
@@ -100,8 +101,14 @@ struct TableState {
 impl Table {
     /// Creates a handle; the socket must be in the host's namespace. [`Table::replace`] creates the table.
     pub fn new(socket: Socket, rules: TableRules) -> Table {
-        let state =
-            TableState { rules, ports: BTreeMap::new(), data_path: None, is_enabled: false, verified: None };
+        let state = TableState {
+            rules,
+            ports: BTreeMap::new(),
+            data_path: None,
+            is_confined: false,
+            is_enabled: false,
+            verified: None,
+        };
         Table { socket, state: Mutex::new(state) }
     }
 
@@ -109,7 +116,8 @@ impl Table {
     pub fn replace(&self, rules: TableRules, ports: &[(PublishedPort, Endpoint)]) -> Result<(), Error> {
         let mut state = self.lock_state();
         let (ports, data_path) = (ports.iter().copied().collect(), state.data_path.take());
-        *state = TableState { rules, ports, data_path, is_enabled: true, verified: None };
+        let is_confined = state.is_confined;
+        *state = TableState { rules, ports, data_path, is_confined, is_enabled: true, verified: None };
         self.commit_table(&state)
     }
 
@@ -121,6 +129,18 @@ impl Table {
             return Ok(());
         }
         self.commit_table(&state).inspect_err(|_| state.data_path = previous)
+    }
+
+    /// Sets whether the containers on [`Bridge::Isolated`](crate::Bridge::Isolated) are kept from opening connections.
+    /// After an error, the setting stays among the desired contents. A table that is not created yet will have it.
+    pub fn set_confined(&self, is_confined: bool) -> Result<(), Error> {
+        let mut state = self.lock_state();
+        (state.is_confined, state.verified) = (is_confined, None);
+        if state.is_enabled { self.commit_table(&state) } else { Ok(()) }
+    }
+
+    pub fn is_confined(&self) -> bool {
+        self.lock_state().is_confined
     }
 
     /// Creates the table again with its desired contents.
@@ -269,6 +289,9 @@ fn build_table(state: &TableState) -> Transaction {
     }
     if let Some(data_path) = &state.data_path {
         data_path::add(&mut transaction, data_path);
+    }
+    if state.is_confined {
+        confinement::add(&mut transaction);
     }
     let ports: Vec<_> = state.ports.iter().map(|(port, to)| (*port, *to)).collect();
     put_elements(&mut transaction, &ports);

@@ -247,7 +247,12 @@ impl Runner {
     async fn admit(&self, step: AdmissionStep) -> Result<Admission, Error> {
         let assignment = self.assignments.borrow().clone();
         match step {
-            AdmissionStep::Prepare => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
+            AdmissionStep::Prepare => match self.runtime.unconfined_mount(&assignment).await {
+                Some(target) => Ok(Admission::Blocked(format!(
+                    "waits for `drover backup resume`: it writes to the shared file system at {target}"
+                ))),
+                None => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
+            },
             AdmissionStep::Start => {
                 Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment, &self.status).await? {
                     Admission::Granted(_) if self.lease.as_ref().is_some_and(|lease| !lease.is_valid()) => {

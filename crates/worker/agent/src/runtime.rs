@@ -155,6 +155,14 @@ pub trait Runtime: Send + Sync + 'static {
     /// Sets the longest pause for an export of each volume that has such a limit.
     fn set_max_pauses(&self, _milliseconds: std::collections::BTreeMap<String, u32>) {}
 
+    /// Sets whether tasks may reach nothing outside the cluster. It applies to running tasks, and to all that are prepared later.
+    fn set_confined(&self, _is_confined: bool) {}
+
+    /// Returns the target of a mount through which a confined task would write outside the cluster.
+    async fn unconfined_mount(&self, _assignment: &TaskAssignment) -> Option<String> {
+        None
+    }
+
     /// Sets the project archives that the project volumes are to have, and whether updates accept conflicts. A task that is
     /// prepared later gets their files.
     fn set_project_sources(

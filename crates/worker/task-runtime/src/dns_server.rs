@@ -16,7 +16,8 @@ use engine::{DnsDefaults, NetworkLink};
 use engine_json::{NetworkService, NetworkTask, container_id};
 use model::{Attachment, NetworkId, PortSpec};
 use network::{
-    AttachmentStatus, LocalAttachmentStatus, Network, ProcessList, RESOLVER, Resolver, ResolverSockets,
+    AttachmentStatus, Bridge, LocalAttachmentStatus, Network, ProcessList, RESOLVER, Resolver,
+    ResolverSockets,
 };
 
 use crate::NetworkError;
@@ -38,6 +39,8 @@ pub struct DnsServer {
     overlay_zones: Arc<Mutex<BTreeSet<NetworkId>>>,
     /// The stacks of tasks, by container.
     stacks: Arc<Mutex<BTreeMap<String, String>>>,
+    /// Held while the upstream servers of containers are chosen and set, so that a new container misses no change.
+    upstreams: Arc<Mutex<()>>,
 }
 
 impl DnsServer {
@@ -58,6 +61,7 @@ impl DnsServer {
             pending: Arc::default(),
             overlay_zones: Arc::default(),
             stacks: Arc::default(),
+            upstreams: Arc::default(),
         }
     }
 
@@ -191,16 +195,31 @@ impl DnsServer {
         let ResolverSockets { udp, tcp } = sockets;
         let (network, container) = (self.network.clone(), id.to_owned());
         let enter = move || network.container_namespace(&container).map_err(io::Error::other)?.enter();
+        let _upstreams = self.upstreams.lock().unwrap_or_else(PoisonError::into_inner);
         self.server
             .serve(id, self.client(id, attached, resolver), (udp, tcp), Arc::new(enter))
             .map_err(NetworkError::Dns)
+    }
+
+    /// Chooses the upstream servers of all served containers again, after a change of their confinement.
+    pub(crate) fn update_upstreams(&self) {
+        let _upstreams = self.upstreams.lock().unwrap_or_else(PoisonError::into_inner);
+        for (id, attached) in self.network.attached() {
+            if let Some(resolver) = &attached.resolver {
+                self.server.replace(&id, self.client(&id, &attached, resolver));
+            }
+        }
     }
 
     /// Returns the networks of a container, and the upstream servers for other names.
     fn client(&self, id: &str, attached: &AttachmentStatus, resolver: &Resolver) -> Client {
         let local = self.network.local_attachment(id).unwrap_or_default();
         let has_default_route = attached.bridge_address.is_some() || local.default_route_network.is_some();
-        let upstream = upstream(&resolver.servers, &self.defaults.nameservers, has_default_route);
+        // The packet filter does not stop the queries that this process sends from the host.
+        let is_confined = self.network.is_confined()
+            && attached.interface.as_ref().is_some_and(|it| it.bridge == Bridge::Isolated);
+        let upstream =
+            upstream(&resolver.servers, &self.defaults.nameservers, has_default_route && !is_confined);
         let host_gateway = self.host_gateway(attached, &local);
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
         let locals = local.interfaces.into_iter().map(|interface| interface.network);
@@ -230,7 +249,12 @@ impl DnsServer {
     }
 
     pub(crate) fn failed_lookups(&self) -> Vec<dns::FailedLookup> {
-        self.server.failed_lookups()
+        let mut failed = self.server.failed_lookups();
+        if self.network.is_confined() {
+            // Outside names are meant to fail.
+            failed.retain(|lookup| !lookup.name.contains('.'));
+        }
+        failed
     }
 
     pub(crate) fn answer_lifetime(&self, address: Ipv4Addr) -> std::time::Duration {

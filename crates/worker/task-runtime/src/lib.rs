@@ -10,6 +10,7 @@
 //! It decides nothing about tasks: the crate `agent` says when each operation is due.
 
 pub mod clock;
+mod confinement;
 mod container_spec;
 mod dns_server;
 mod drain_progress;
@@ -360,6 +361,14 @@ impl agent::Runtime for Runtime {
 
     fn set_max_pauses(&self, milliseconds: std::collections::BTreeMap<String, u32>) {
         self.engine.volume_service().set_max_pauses(milliseconds);
+    }
+
+    fn set_confined(&self, is_confined: bool) {
+        self.networks.set_confined(is_confined);
+    }
+
+    async fn unconfined_mount(&self, assignment: &TaskAssignment) -> Option<String> {
+        self.find_unconfined_mount(assignment).await
     }
 
     fn set_project_sources(

@@ -6,10 +6,11 @@ use client::{Context, Route, operation};
 use container_cli::restore_preview;
 use engine_json::RestoreReport;
 
-const REHEARSAL: &str = "\
+/// The last lines of every restore of a cluster.
+pub(crate) const REHEARSAL: &str = "\
 Backups, scheduled and global jobs, certificate orders, DNS records and notifications are suspended.
-Unfinished jobs and tasks that write to network volumes, such as NFS, wait.
-If this cluster replaces the former one, run `drover backup resume`. If it is a rehearsal, do not.";
+Unfinished jobs, tasks on networks of the hosts, and tasks that write to shared file systems wait.
+Tasks reach nothing outside the cluster until you run `drover backup resume`. Do not run it in a rehearsal.";
 
 /// Arguments of `backup restore`.
 #[derive(Debug, Args)]

@@ -21,5 +21,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for warning in response["Warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         context.console.write_error_line(&format!("warning: {warning}"));
     }
-    Ok(context.console.write_line("Backups and scheduled jobs are resumed.")?)
+    Ok(context
+        .console
+        .write_line("Backups and scheduled jobs are resumed. Tasks can connect to the outside.")?)
 }

@@ -12,6 +12,7 @@ use engine_json::StateRestoreRequest;
 use super::node_options::NodeOptions;
 use super::passphrase::PassphraseOptions;
 use super::{join_token, unlock_key, verify_backup};
+use crate::backups::restore::REHEARSAL;
 use crate::backups::target_flags::TargetOptions;
 
 const NEXT_STEPS: &str = "\
@@ -19,7 +20,6 @@ Workers reconnect by themselves if this host has the address of a former manager
 Otherwise run the join command below on them. Former managers need `drover swarm leave --force` first.
 Tasks that use a volume of a lost node wait for it: see `drover service why`.
 Traffic between nodes is encrypted only if it was at the time of the backup: see `drover info`.
-With a backup target, jobs, writers of network volumes, certificate orders and notifications wait for `drover backup resume`.
 ";
 
 /// The flags that accompany `--restore`.
@@ -111,5 +111,5 @@ async fn print_result(
     if backup.autolock {
         unlock_key::print_unlock_instructions(context).await?;
     }
-    Ok(())
+    Ok(context.console.write_line(REHEARSAL)?)
 }

@@ -32,7 +32,7 @@ pub enum TargetAccess {
     ReadWrite,
     /// Read-only, because another cluster writes to it.
     Foreign,
-    /// Read-only, because the cluster was restored and may be a rehearsal. No scheduled job starts.
+    /// Read-only, because the cluster was restored and may be a rehearsal.
     Restored,
 }
 

@@ -12,7 +12,7 @@ messages! {
         id, meta, spec, root_ca, join_tokens, address_pools, subnet_prefix, data_path_port, archive_key,
         backup_target, last_subnet, last_vni, unlock_key, root_rotation, removed_nodes, users,
         registry_logins, acme_account, dns_names, upgrade_lock, encryption, path_mtu, has_image_tags,
-        format with active_format,
+        restored_at, format with active_format,
     }
     ClusterSpec {
         name, labels, task_history_limit, raft, heartbeat_period, certificate_validity, autolock,

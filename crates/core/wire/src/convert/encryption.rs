@@ -11,7 +11,7 @@ messages! {
     Encryption { tunnel, is_disabling, is_confirmed }
     TunnelSettings { phase, epoch, port, key_generation, next_key_generation }
     TunnelStatus { epoch, keys, implementation, unreachable, error }
-    AssignedDataPath { tunnel_key, is_probed, tunnel, path_mtu }
+    AssignedDataPath { tunnel_key, is_probed, tunnel, path_mtu, is_confined }
     AssignedTunnel { settings, data_path_port }
 }
 

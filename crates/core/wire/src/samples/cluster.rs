@@ -14,11 +14,11 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
         pools,
         removed_nodes,
         (btree_map(text(), user(), 0..3), registry_logins(), any::<bool>(), maybe(backup::target())),
-        (maybe(routes::account()), btree_map(text(), dns_name(), 0..3)),
+        (maybe(routes::account()), btree_map(text(), dns_name(), 0..3), any::<Option<i64>>()),
         (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>(), active_format()),
     )
         .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, access, traffic, state)| {
-            let (acme_account, dns_names) = traffic;
+            let (acme_account, dns_names, restored_at) = traffic;
             let (upgrade_lock, encryption, path_mtu, format) = state;
             let (users, registry_logins, has_image_tags, backup_target) = access;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
@@ -41,6 +41,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
                 users,
                 registry_logins,
                 backup_target,
+                restored_at: restored_at.map(Timestamp),
                 acme_account,
                 dns_names,
                 upgrade_lock,

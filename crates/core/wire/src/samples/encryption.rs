@@ -25,12 +25,13 @@ pub(super) fn status() -> BoxedStrategy<TunnelStatus> {
 pub(super) fn data_path() -> BoxedStrategy<AssignedDataPath> {
     let tunnel = (settings(), any::<u16>())
         .prop_map(|(settings, data_path_port)| Box::new(AssignedTunnel { settings, data_path_port }));
-    (maybe(key()), any::<bool>(), maybe(tunnel), any::<Option<u32>>())
-        .prop_map(|(tunnel_key, is_probed, tunnel, path_mtu)| AssignedDataPath {
+    (maybe(key()), any::<bool>(), maybe(tunnel), any::<Option<u32>>(), any::<bool>())
+        .prop_map(|(tunnel_key, is_probed, tunnel, path_mtu, is_confined)| AssignedDataPath {
             tunnel_key,
             is_probed,
             tunnel,
             path_mtu,
+            is_confined,
         })
         .boxed()
 }

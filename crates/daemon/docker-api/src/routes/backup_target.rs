@@ -73,12 +73,15 @@ async fn remove(app: App) -> RouteResult {
 async fn resume(app: App, query: Query) -> RouteResult {
     let (control, backups) = (app.control()?, app.backend.backups()?);
     let view = current_view(&app).await?;
-    if !query.flag("force") {
-        backups.check_abandoned(configured(&view)?, &view).await?;
+    if let Some(target) = view.backup_target().filter(|_| !query.flag("force")) {
+        backups.check_abandoned(target, &view).await?;
     }
     let warnings = [control::unrestored_volumes(&view), control::suspended_dns_names(&view)].concat();
     run_to_completion(async move {
-        let owner = backups.take_over(configured(&view)?, &view).await?;
+        let owner = match view.backup_target() {
+            Some(target) => Some(backups.take_over(target, &view).await?),
+            None => None,
+        };
         control.resume_backups(owner).await.map_err(ApiError::without_prefix)
     })
     .await?;

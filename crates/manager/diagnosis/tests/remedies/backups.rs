@@ -134,6 +134,19 @@ fn read_only_and_damaged_targets_are_problems() {
 }
 
 #[test]
+fn rehearsal_without_a_target_is_a_problem() {
+    let mut view = with_tasks("node a", |_| ());
+    let cluster = Cluster { restored_at: Some(NOW), ..Cluster::clone(view.cluster().unwrap()) };
+    put(&mut view, cluster);
+
+    let problem = find(&view, Kind::BackupSuspended).unwrap();
+
+    assert!(
+        problem.cause.contains("reach nothing outside") && problem.remedy.text.contains("`backup resume`")
+    );
+}
+
+#[test]
 fn lost_node_or_copy_gets_its_backup_with_the_age() {
     for words in ["down volume=data:x", ""] {
         let text =

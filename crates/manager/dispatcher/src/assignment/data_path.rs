@@ -1,4 +1,4 @@
-//! The tunnel of a node, the keys of its peers, and the path MTU.
+//! The tunnel of a node, the keys of its peers, the path MTU, and the confinement of its tasks.
 
 use model::{Node, NodeState};
 use store::View;
@@ -9,7 +9,12 @@ pub(super) fn of_receiver(view: &View) -> AssignedDataPath {
     let Some(cluster) = view.cluster() else { return AssignedDataPath::default() };
     let data_path_port = cluster.data_path_port;
     let tunnel = cluster.tunnel().map(|settings| Box::new(AssignedTunnel { settings, data_path_port }));
-    AssignedDataPath { tunnel, path_mtu: cluster.path_mtu, ..AssignedDataPath::default() }
+    AssignedDataPath {
+        tunnel,
+        path_mtu: cluster.path_mtu,
+        is_confined: view.is_rehearsal(),
+        ..AssignedDataPath::default()
+    }
 }
 
 /// Returns what others have to know about the data path of a node.
@@ -31,4 +36,18 @@ pub(super) fn affects_all_peers(before: &View, after: &View) -> bool {
         Some((tunnel.key_generation, encryption::is_probing(view)))
     };
     inputs(before) != inputs(after)
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation::parse;
+
+    use super::*;
+
+    #[test]
+    fn only_the_nodes_of_a_rehearsal_confine_their_tasks() {
+        for (cluster, is_confined) in [("cluster restored=60s | node a", true), ("node a", false)] {
+            assert_eq!(of_receiver(&parse(cluster)).is_confined, is_confined, "{cluster}");
+        }
+    }
 }

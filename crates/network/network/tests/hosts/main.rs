@@ -4,6 +4,7 @@
 
 mod balance;
 mod churn;
+mod confinement;
 mod connection_reset;
 mod container;
 mod data_path;

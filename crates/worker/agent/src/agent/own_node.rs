@@ -13,6 +13,7 @@ impl Agent {
 
     pub(super) fn apply_own_node(&self) {
         if let Some(AssignmentItem::Node(node)) = self.state.items.get(&ItemKey::Node(self.config.node)) {
+            self.runtime.set_confined(node.data_path.is_confined);
             self.runtime.set_bound_volumes(node.bound_volumes.clone());
             self.runtime.set_max_pauses(node.max_pause_ms.clone());
             self.runtime.set_project_sources(node.project_sources.clone(), node.accepted_conflicts.clone());

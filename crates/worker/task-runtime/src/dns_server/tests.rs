@@ -346,3 +346,19 @@ async fn configured_servers_are_queried_from_inside_the_container() {
         networks.detach(container).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
+async fn host_forwards_no_queries_of_confined_tasks() {
+    let host = Host::new();
+    let (networks, dns_server) = host.open();
+    let attachment = Attachment { egress: true, ..Attachment::default() };
+    let attached = networks.attach("c1", &attachment, None, None).await.unwrap();
+
+    for (is_confined, expected) in [(true, Upstream::Disabled), (false, Upstream::Host)] {
+        networks.set_confined(is_confined);
+
+        assert_eq!(dns_server.client("c1", &attached, &Resolver::default()).upstream, expected);
+    }
+    networks.detach("c1").await;
+}
