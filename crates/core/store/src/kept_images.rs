@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::{
-    KeeperState, KeptImage, KeptImageId, Node, NodeId, Revision, ServiceId, SpecVersion, TaskSpec,
-    TaskTemplate, TaskTemplateId,
+    KeeperState, KeptImage, KeptImageId, Node, NodeId, ReleaseState, Revision, RevisionOutcome, ServiceId,
+    SpecVersion, TaskSpec, TaskTemplate, TaskTemplateId, VerdictState,
 };
 
 use crate::table::{RowDifference, Set, Table};
@@ -15,10 +15,10 @@ use crate::{NodeGroup, View};
 /// The reason why a service needs an image, weakest first. Pruning keeps the image for each of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ImageNeed {
-    /// A revision has it, and an outside registry or no keeper; or only a task of a removed service has it.
-    /// It is not copied, and may give way on a full disk.
+    /// Only an old revision has it, or a task of a removed service; or a good revision and an outside registry have it.
+    /// It is not copied, and is evicted from a nearly full disk.
     History,
-    /// A revision has it, and it exists only in the cluster.
+    /// One of the last good revisions has it, and it exists only in the cluster.
     Revision,
     /// A task that has not ended uses it.
     Task,
@@ -96,6 +96,16 @@ fn all_of<K: Copy>(key: K) -> RangeInclusive<(K, KeptImageId)> {
     (key, KeptImageId::from_bits(0))..=(key, KeptImageId::from_bits(u128::MAX))
 }
 
+/// Returns the images of the first revision, and those of the next one with other images.
+fn first_two_versions<'a>(
+    revisions: impl Iterator<Item = &'a Arc<Revision>>,
+) -> impl Iterator<Item = &'a str> {
+    let mut versions = revisions.map(|revision| Vec::from_iter(revision.spec.task.images()));
+    let first = versions.next().unwrap_or_default();
+    let second = versions.find(|images| *images != first).unwrap_or_default();
+    first.into_iter().chain(second)
+}
+
 impl View {
     /// Returns the images that a service needs, as its specs name them, even if it was removed. Copying, pruning,
     /// garbage collection and the retention of the registry have no other input.
@@ -104,11 +114,10 @@ impl View {
         // Stronger reasons overwrite weaker ones.
         let mut needed = BTreeMap::new();
         for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.task.images()) {
-            needed.entry(image).or_insert_with(|| match self.is_only_in_cluster(image) {
-                true => ImageNeed::Revision,
-                false => ImageNeed::History,
-            });
+            needed.insert(image, ImageNeed::History);
         }
+        let good = self.last_good_images(id).into_iter().filter(|image| self.is_only_in_cluster(image));
+        needed.extend(good.map(|image| (image, ImageNeed::Revision)));
         let stored: BTreeSet<_> = service.into_iter().flat_map(|service| service.stored_versions()).collect();
         for template in self.templates_of_service(id).filter(|it| !stored.contains(&it.id.version)) {
             let mut tasks = self.tasks_of_service(id);
@@ -138,6 +147,20 @@ impl View {
             }
         }
         needed
+    }
+
+    /// Returns the images of the last two versions that have worked, and of the last two whose whole release has. The
+    /// rollback of a service returns to one of the former, and that of its stack to one of the latter.
+    fn last_good_images(&self, id: ServiceId) -> BTreeSet<&str> {
+        let verdicts = || self.service(id).into_iter().flat_map(|service| &service.request_check.verdicts);
+        let is_worse = |number| verdicts().any(|it| it.revision == number && it.state == VerdictState::Worse);
+        let good = || {
+            let newest_first = self.revisions_of_service(id).rev();
+            newest_first.filter(|it| it.outcome() == RevisionOutcome::Succeeded && !is_worse(it.id.number))
+        };
+        let released = good()
+            .filter(|it| self.release_of(it).is_none_or(|release| release.state == ReleaseState::Succeeded));
+        first_two_versions(good()).chain(first_two_versions(released)).collect()
     }
 
     /// Returns the images to which the mount sources of a service expand, with the versions of their templates.

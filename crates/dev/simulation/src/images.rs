@@ -164,13 +164,14 @@ fn check_tag(cluster: &mut Cluster) {
     assert_eq!(on_node(cluster, host, NodeImages::pin), acknowledged(BUILT), "{host} pins an earlier build");
 }
 
-/// Checks the images of specs and rollback targets, and those of revisions that the registry lacks.
+/// Checks the images of specs and rollback targets, and that of the last successful revision if the registry lacks it.
 fn check_copies(cluster: &Cluster) -> Result<(), String> {
     let view = latest_view();
     for service in view.services() {
-        let revisions =
-            view.revisions_of_service(service.id).flat_map(|revision| revision.spec.task.images());
-        for name in service.images().chain(revisions.filter(|name| name.starts_with(BUILT))) {
+        let mut revisions = view.revisions_of_service(service.id);
+        let good = revisions.rfind(|revision| revision.outcome() == model::RevisionOutcome::Succeeded);
+        let good = good.into_iter().flat_map(|revision| revision.spec.task.images());
+        for name in service.images().chain(good.filter(|name| name.starts_with(BUILT))) {
             let hosts = holders(cluster, name);
             require!(hosts.len() == 2, "{name} is kept by {hosts:?}: {:?}", view.kept_image(name));
         }

@@ -83,7 +83,7 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
             if failure.is_some() { LOST_DELAY } else { RETRY_DELAY },
             format!("{subject} is lost; it was last on {}", name_some(&image.last_holders)),
             "start one of these nodes, make the same image available again with `load` or in its registry, or \
-             deploy another image. An earlier image is reported as long as a revision has it".to_owned(),
+             deploy another image. An earlier image is reported until two later versions have succeeded".to_owned(),
         ),
         (None, Some(failure)) if need == ImageNeed::Spec => (
             Kind::ImageUnavailable,

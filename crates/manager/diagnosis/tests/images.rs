@@ -81,7 +81,7 @@ fn removal_of_the_only_holder_has_a_warning() {
 }
 
 #[test]
-fn lost_image_of_a_revision_is_a_problem() {
+fn lost_image_of_a_good_revision_is_a_problem() {
     let mut view = parse(IDLE);
     let service = view.service_by_name("web").unwrap();
     let mut revision = model::Revision {
@@ -93,7 +93,7 @@ fn lost_image_of_a_revision_is_a_problem() {
         deployment: String::new(),
         action: model::RevisionAction::Create,
         restored_stack_number: None,
-        state: model::RevisionState::RollingOut,
+        state: model::RevisionState::Succeeded,
         spec: model::ServiceSpec::clone(&service.spec),
         registry_auth: None,
         served_ports: Default::default(),

@@ -39,7 +39,9 @@ pub(super) async fn check(app: &App, view: &View, rollback: &Rollback) -> Result
             Presence::Missing(answer) => {
                 let finding = RiskFinding::new(
                     Risk::MissingImage,
-                    format!("no ready node has {image} ({answer})"),
+                    format!(
+                        "no ready node has {image} ({answer}); a nearly full disk evicts the images of old revisions"
+                    ),
                     format!(
                         "load it, choose another revision, or try it with {}",
                         Risk::flag(&[Risk::MissingImage])

@@ -28,7 +28,7 @@ struct Listing {
 }
 
 /// Returns the manifests of the cluster's registry, the built and loaded images with a tag, and all images and project
-/// archives that services or their revisions need and no outside registry has.
+/// archives that services or their rollbacks need and no outside registry has.
 pub fn cluster_images(view: &View) -> Vec<HeldImage> {
     let mut listing = Listing::default();
     listing.add_registry(view);

@@ -307,3 +307,47 @@ fn mount_sources_are_kept_under_their_expanded_names() {
         assert_eq!(cluster.view.kept_images().count(), 0);
     }
 }
+
+#[test]
+fn only_the_last_two_good_versions_have_keepers() {
+    // The revisions by their images; those with `!` were superseded before they had worked.
+    for (history, expected) in
+        [("a b c d", "c d"), ("a b c c c", "b c"), ("a b !c !d", "a b"), ("a b !c b", "a b")]
+    {
+        let mut cluster = with_keepers("node a | web x0", "a+");
+        let service = web(&cluster);
+        cluster.edit(|draft| {
+            for (number, word) in (1..).zip(history.split(' ')) {
+                let mut spec = service.spec.clone();
+                spec.task.container.image = format!("shop:{}", word.trim_start_matches('!'));
+                let mut image = KeptImage::new(&spec.task.container.image, service.id).unwrap();
+                image.last_holders = vec!["a".into()];
+                draft.put(image);
+                draft.put(Revision {
+                    id: RevisionId { service: service.id, number },
+                    meta: model::Meta::default(),
+                    stack_number: 0,
+                    at: notation::NOW,
+                    user: String::new(),
+                    deployment: String::new(),
+                    action: RevisionAction::Update,
+                    restored_stack_number: None,
+                    state: if word.starts_with('!') {
+                        RevisionState::Superseded
+                    } else {
+                        RevisionState::Succeeded
+                    },
+                    spec,
+                    registry_auth: None,
+                    served_ports: Default::default(),
+                });
+            }
+        });
+
+        cluster.run_stage(reconcile_images);
+
+        let is_kept = |tag: &&str| cluster.view.kept_image(&format!("shop:{tag}")).is_some();
+        let kept: Vec<&str> = ["a", "b", "c", "d"].into_iter().filter(is_kept).collect();
+        assert_eq!(kept.join(" "), expected, "{history}");
+    }
+}
