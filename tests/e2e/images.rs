@@ -8,6 +8,7 @@ mod build_sources;
 mod build_steps;
 mod buildx_driver;
 mod cluster_registry;
+mod eviction;
 mod image_build;
 mod image_distribution;
 mod registry;

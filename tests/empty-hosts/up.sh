@@ -48,8 +48,8 @@ create_root() {
     printf '%s\n' 'root:*:0:0::/root:/bin/bash' 'guest:*:1000:1000::/guest:/bin/bash' \
         'sshd:*:100:65534::/run/sshd:/usr/sbin/nologin' >"$root/etc/passwd"
     printf '%s\n' root:x:0: guest:x:1000: nogroup:x:65534: >"$root/etc/group"
-    # The hosts share the cgroups and the disk of the machine.
-    echo "{\"cgroup-parent\": \"drover-$lab-$1\", \"image-gc-high-threshold\": 100}" >"$root/etc/drover/daemon.json"
+    # The hosts share the cgroups of the machine.
+    echo "{\"cgroup-parent\": \"drover-$lab-$1\"}" >"$root/etc/drover/daemon.json"
     ln -s root/var/log/drover.log "$hosts/$1/daemon.log"
 }
 

@@ -72,10 +72,10 @@ pub struct Args {
     /// Refuses writes at the port of the registry even for root, so that only the daemon pushes.
     #[arg(long)]
     registry_port_read_only: bool,
-    /// Removes unused images, least recently used first, once the disk is fuller than this; 100 disables it [default: 85].
+    /// Evicts the build cache, unused images and those of old revisions once the disk is fuller than this; 100 disables it [default: 85].
     #[arg(long, value_name = "PERCENT")]
     image_gc_high_threshold: Option<u8>,
-    /// Stops removing unused images once the disk is no fuller than this [default: 80].
+    /// Stops evicting once the disk is no fuller than this [default: 80].
     #[arg(long, value_name = "PERCENT")]
     image_gc_low_threshold: Option<u8>,
     /// Lets `drover upgrade` replace the binary of this daemon [default: true].

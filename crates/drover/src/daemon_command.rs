@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use container::kernel_check::{Kernel, TooOld};
 use daemon::data_root::{DirectoryLock, engine_id, lock_directory};
 use daemon::listeners::{Listeners, SocketStore};
-use daemon::{Daemon, Listen, TcpEndpoint, TcpService, registry};
+use daemon::{BuildKitDirectories, Daemon, Listen, TcpEndpoint, TcpService, registry};
 use docker_api::backend::Connection;
 use docker_api::{Access, Listener};
 use futures_util::{FutureExt, StreamExt};
@@ -166,7 +166,8 @@ struct Tasks {
 impl Tasks {
     fn start_maintenance(&mut self, config: &Config, daemon: &Daemon) -> anyhow::Result<()> {
         let (image_gc, stopped) = (daemon.image_gc.clone(), self.stop.subscribe());
-        self.running.spawn(async move { image_gc.run(stopped).await });
+        let (builds, logs) = (BuildKitDirectories(daemon.buildkit.clone()), daemon.log_archive.clone());
+        self.running.spawn(async move { image_gc.run(&builds, &logs, stopped).await });
         self.spawn_until_stopped(daemon.log_archive.clone().enforce_limits_forever());
         let member = daemon.member.clone();
         let is_in_cluster = move || member.membership().node.is_some();

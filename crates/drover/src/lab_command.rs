@@ -9,6 +9,7 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use image::Watermark;
 use lab::{DaemonCommand, Delay, Direction, KillTarget, Lab, LabHost, LabSpec, Role};
 
 /// The environment variable of daemons in a lab without egress, and their advice when a pull fails.
@@ -297,11 +298,15 @@ fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyh
             ("--listen", host.endpoint()),
             ("--cgroup-parent", host.cgroup_parent().to_owned()),
             ("--metrics-addr", format!("{}:9323", host.address)),
-            // The hosts share the disk of this machine, whose usage says nothing about their images.
-            ("--image-gc-high-threshold", "100".to_owned()),
         ];
         for (flag, value) in host_flags.into_iter().filter(|(flag, _)| help.contains(flag)) {
             args.extend([flag.to_owned(), value]);
+        }
+        // The hosts share the disk of this machine, which may be nearly full without them.
+        let watermark = Watermark::for_shared_disk(&host.config_file())?;
+        if watermark != Watermark::default() && !flags.iter().any(|flag| flag.starts_with("--image-gc-")) {
+            args.push(format!("--image-gc-high-threshold={}", watermark.high_percent));
+            args.push(format!("--image-gc-low-threshold={}", watermark.low_percent));
         }
         args.extend_from_slice(flags);
         let program = host.binary();

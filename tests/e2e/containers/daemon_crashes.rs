@@ -84,7 +84,7 @@ fn full_disk_refuses_runs_and_leaves_nothing_of_them() {
     let (at, socket) = (small_disk.display(), socket.display());
     let serve = format!(
         "mount -t tmpfs -o size=256m tmpfs {at} && exec drover daemon --hostname small --data-root {at} \
-         --exec-root /run/small --cgroup-parent drover-{}-m1 --image-gc-high-threshold 100 --listen unix://{socket}",
+         --exec-root /run/small --cgroup-parent drover-{}-m1 --listen unix://{socket}",
         lab.name()
     );
     let daemon = BackgroundProcess::start(lab.command_on("m1", &["sh", "-c", &serve]));

@@ -1,6 +1,8 @@
 //! Disk usage and pruning of the whole build cache: steps, cache mounts and copies of contexts.
 
-use crate::{Error, Server};
+use std::sync::{Arc, PoisonError};
+
+use crate::{Error, Server, clock};
 
 /// A part of the build cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,6 +111,21 @@ impl Server {
             ));
         }
         Ok(removed)
+    }
+
+    /// Returns the start of the oldest running build, in milliseconds since 1970.
+    pub fn running_since_ms(&self) -> Option<u64> {
+        let starts = self.starts_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        starts.iter().filter_map(|start| Some(*start.upgrade()?)).min()
+    }
+
+    /// Counts a build as running until the result is dropped.
+    pub(crate) fn record_start(&self) -> Arc<u64> {
+        let start = Arc::new(clock::now_ms());
+        let mut starts = self.starts_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        starts.retain(|other| other.strong_count() > 0);
+        starts.push(Arc::downgrade(&start));
+        start
     }
 
     async fn mount_records(&self) -> Result<Vec<CacheRecord>, Error> {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 
 use builder::{BuildResult, Builder, Restriction};
 use buildkit_wire::control::StatusResponse;
@@ -38,6 +38,7 @@ const HOST_GATEWAY_LABEL: &str = "org.mobyproject.buildkit.worker.moby.host-gate
 const BUILDKIT_VERSION: &str = concat!("v0.20.0+drover.", env!("CARGO_PKG_VERSION"));
 
 /// What builds need from the daemon.
+#[async_trait::async_trait]
 pub trait BuildEnvironment: Send + Sync + 'static {
     /// Returns the id of the daemon.
     fn id(&self) -> String;
@@ -45,8 +46,8 @@ pub trait BuildEnvironment: Send + Sync + 'static {
     /// Returns the address of this host, as containers on the default network see it.
     fn gateway(&self) -> IpAddr;
 
-    /// Called after each build, which may have filled the disk.
-    fn collect_garbage(&self);
+    /// Frees space before a build, if the disk is nearly full.
+    async fn make_room(&self);
 }
 
 /// The BuildKit server of a host.
@@ -61,6 +62,8 @@ pub struct Server {
     pub(crate) statuses: Rendezvous<Once<mpsc::Receiver<StatusResponse>>>,
     pub(crate) uploads: Rendezvous<Once<Body>>,
     pub(crate) cancellations: Rendezvous<CancellationToken>,
+    /// The starts of builds, in milliseconds since 1970. A build holds its entry while it runs.
+    pub(crate) starts_ms: Mutex<Vec<Weak<u64>>>,
 }
 
 thread_safe::declare!(Server {
@@ -73,7 +76,8 @@ thread_safe::declare!(Server {
     results,
     statuses,
     uploads,
-    cancellations
+    cancellations,
+    starts_ms
 });
 
 impl Server {
@@ -95,6 +99,7 @@ impl Server {
             statuses: Rendezvous::new("build"),
             uploads: Rendezvous::new("uploaded context"),
             cancellations: Rendezvous::new("build"),
+            starts_ms: Mutex::default(),
         })
     }
 

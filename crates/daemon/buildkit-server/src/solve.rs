@@ -68,9 +68,9 @@ impl Server {
             for warning in warnings {
                 let _canceled = sender.send(Event::Warning(warning)).await;
             }
-            let result = server.builder.solve(&request, context, client, sender).await;
-            server.host.collect_garbage();
-            result
+            server.host.make_room().await;
+            let _running = server.record_start();
+            server.builder.solve(&request, context, client, sender).await
         });
         Ok(RunningBuild { events, task })
     }

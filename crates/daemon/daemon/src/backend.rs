@@ -30,7 +30,7 @@ use task_runtime::image_gc::ImageGc;
 use task_runtime::log_archive::LogArchive;
 
 use crate::tcp_endpoint::MissingAddresses;
-pub use build::BuildHost;
+pub use build::{BuildHost, BuildKitDirectories};
 pub use system::security_options;
 
 /// The components of this host, on which the Engine API operates.

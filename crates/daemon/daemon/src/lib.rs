@@ -27,7 +27,7 @@ mod tcp_endpoint;
 mod tls_connections;
 
 pub use api_config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
-pub use backend::{BuildHost, Daemon, security_options};
+pub use backend::{BuildHost, BuildKitDirectories, Daemon, security_options};
 pub use error::{ListenError, TlsError};
 pub use host_report::report_backups;
 pub use node_parts::NodeParts;

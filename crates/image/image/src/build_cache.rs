@@ -62,6 +62,16 @@ impl BuildCache {
         self.entries.values().filter_map(|entry| entry.diff_id)
     }
 
+    /// Returns the key, the layer and the last use of each step that has changed files.
+    pub(crate) fn steps_with_layers(&self) -> impl Iterator<Item = (Digest, Digest, u64)> + '_ {
+        self.entries.iter().filter_map(|(key, entry)| Some((*key, entry.diff_id?, entry.used_ms)))
+    }
+
+    /// Removes these steps, unless they were used after a time.
+    pub(crate) fn remove(&mut self, keys: &BTreeSet<Digest>, used_ms_max: u64) {
+        self.entries.retain(|key, entry| !keys.contains(key) || entry.used_ms > used_ms_max);
+    }
+
     /// Writes the entries whose layers are on disk. Others were added meanwhile, and are written after their build.
     fn write(&self, synced: &BTreeSet<Digest>) -> Result<(), disk::Error> {
         let is_synced = |entry: &CacheEntry| entry.diff_id.is_none_or(|diff_id| synced.contains(&diff_id));

@@ -1,6 +1,7 @@
-//! Image garbage collection: removes unused images when the disk is nearly full, least recently used first.
+//! Garbage collection of a nearly full disk: lists the candidates for `eviction`, and removes the selected ones.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::statvfs::statvfs;
@@ -8,15 +9,15 @@ use registry_client::Digest;
 
 use crate::disk::disk_error;
 use crate::error::Error;
-use crate::index::Tables;
+use crate::eviction::{self, Candidate, EvictionClass};
 use crate::remove::PruneResult;
-use crate::store::{ImageStore, run_blocking};
+use crate::store::{ImageStore, State};
 use crate::timestamp;
 
-/// Thresholds of the image garbage collection.
+/// Thresholds of the garbage collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watermark {
-    /// Disk usage above which images are removed.
+    /// Disk usage above which content is evicted.
     pub high_percent: u8,
     /// Disk usage at which the removal stops.
     pub low_percent: u8,
@@ -30,206 +31,241 @@ impl Default for Watermark {
     }
 }
 
+impl Watermark {
+    /// Returns thresholds for a disk that others fill too, given by a path on it: the defaults, or higher ones that
+    /// leave half of its free space to use.
+    pub fn for_shared_disk(path: &Path) -> Result<Self, Error> {
+        Ok(Self::above(DiskUsage::measure(path)?))
+    }
+
+    fn above(disk: DiskUsage) -> Self {
+        let used_percent = (0..100).find(|percent| disk.used_bytes <= disk.bytes_at(*percent)).unwrap_or(100);
+        let defaults = Self::default();
+        let high_percent = defaults.high_percent.max((used_percent + 100).div_ceil(2));
+        let low_percent = defaults.low_percent.max(used_percent.midpoint(high_percent));
+        Self { high_percent, low_percent, ..defaults }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct DiskUsage {
+    /// If a larger share of the inodes is used, that share of the total.
     used_bytes: u64,
     /// Used space, and free space that unprivileged users can use.
     total_bytes: u64,
 }
 
 impl DiskUsage {
-    fn bytes_at(&self, percent: u8) -> u64 {
-        let bytes = u128::from(self.total_bytes) * u128::from(percent) / 100;
-        u64::try_from(bytes).unwrap_or(u64::MAX)
-    }
-}
-
-/// An image that may be removed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Candidate {
-    id: Digest,
-    used_ms: u64,
-}
-
-impl ImageStore {
-    /// Removes the least recently used images if the disk usage is above the high watermark, until it is below the low
-    /// one.
-    ///
-    /// Images in `keep` are never removed. Callers pass the images of all containers, and the current and previous
-    /// image of each service. Neither are images with a tag that cannot be pulled again.
-    pub async fn collect_garbage(&self, keep: &[Digest], watermark: Watermark) -> Result<PruneResult, Error> {
-        let (images, keep) = (self.clone(), keep.iter().copied().collect::<BTreeSet<_>>());
-        run_blocking(move || {
-            let disk = images.disk_usage()?;
-            let sizes = images.inner.layers.sizes();
-            let mut state = images.inner.lock_state();
-            // Unreadable images may be the only copies, so that only users remove them.
-            let keep = keep.into_iter().chain(state.unreadable.keys().copied());
-            let keep = keep.chain(state.tag_times.locally_tagged(state.index.tables()));
-            // Archives have a longer grace period, and a collection of their own.
-            let keep = keep.chain(state.index.tables().archives());
-            let keep = keep.chain(state.pinned_uses().map(|pinned| pinned.image)).collect();
-            let candidates =
-                find_candidates(state.index.tables(), &keep, timestamp::now_ms(), watermark.age_min);
-            let selected =
-                select_images(&candidates, &layer_sizes(state.index.tables(), &sizes), disk, watermark);
-            let removed = images.remove_with_references(&mut state, &selected)?;
-            drop(state);
-            if removed.is_empty() {
-                return Ok(PruneResult::default());
-            }
-            let reclaimed_bytes = images.remove_unreferenced_blocking()?;
-            tracing::warn!(?removed, reclaimed_bytes, "removed unused images: the disk is nearly full");
-            Ok(PruneResult { removed, reclaimed_bytes })
-        })
-        .await
-    }
-
-    /// Returns `true` if the disk usage is above the high watermark.
-    pub fn is_above(&self, watermark: Watermark) -> Result<bool, Error> {
-        self.disk_usage().map(|disk| disk.used_bytes > disk.bytes_at(watermark.high_percent))
-    }
-
-    fn disk_usage(&self) -> Result<DiskUsage, Error> {
-        let root = &self.inner.config.root;
+    fn measure(root: &Path) -> Result<Self, Error> {
         let figures =
             statvfs(root).map_err(|errno| disk_error("get the disk usage of", root)(errno.into()))?;
         let bytes = |blocks: u64| blocks * figures.fragment_size();
         let used_bytes = bytes(figures.blocks() - figures.blocks_free());
-        Ok(DiskUsage { used_bytes, total_bytes: used_bytes + bytes(figures.blocks_available()) })
+        let total_bytes = used_bytes + bytes(figures.blocks_available());
+        let inodes = disk_space::Capacity { free: figures.files_free(), total: figures.files() };
+        Ok(Self { used_bytes: used_bytes.max(total_bytes / 100 * inodes.used_percent()), total_bytes })
+    }
+
+    fn bytes_at(&self, percent: u8) -> u64 {
+        let bytes = u128::from(self.total_bytes) * u128::from(percent) / 100;
+        u64::try_from(bytes).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the bytes to free: none up to the high watermark, and then all above the low one.
+    fn excess_bytes(&self, watermark: Watermark) -> u64 {
+        if self.used_bytes <= self.bytes_at(watermark.high_percent) {
+            return 0;
+        }
+        self.used_bytes.saturating_sub(self.bytes_at(watermark.low_percent))
     }
 }
 
-/// Returns the images that may be removed. The embedded image is excluded: it takes no space, as it is a hard link to
-/// the running program.
-fn find_candidates(
-    tables: &Tables,
-    keep: &BTreeSet<Digest>,
+/// What services and containers need of the images of a node.
+#[derive(Debug, Clone, Default)]
+pub struct ImageNeeds {
+    /// The images that stay.
+    pub needed: BTreeSet<Digest>,
+    pub old_revisions: BTreeSet<Digest>,
+    /// The complete tags by which only old revisions name their images. They do not protect these.
+    pub old_tags: BTreeSet<String>,
+}
+
+/// What builds keep outside of the store.
+#[derive(Debug, Clone, Default)]
+pub struct BuildFiles {
+    /// Those that no step uses now.
+    pub directories: Vec<BuildDirectory>,
+    /// The start of the oldest running build, in milliseconds since 1970. The cache that was used since then stays.
+    pub running_since_ms: Option<u64>,
+}
+
+/// A cache mount, or the copy of a context.
+#[derive(Debug, Clone, Copy)]
+pub struct BuildDirectory {
+    pub class: EvictionClass,
+    pub used_ms: u64,
+    pub size_bytes: u64,
+}
+
+/// The content to evict.
+#[derive(Debug, Clone)]
+pub struct EvictionPlan {
+    selected: Vec<Candidate>,
+    planned_ms: u64,
+}
+
+impl EvictionPlan {
+    /// Returns `true` if nothing is evicted.
+    pub fn is_empty(&self) -> bool {
+        self.selected.is_empty()
+    }
+
+    /// Returns the ids of the images and project archives.
+    pub fn images(&self) -> BTreeSet<Digest> {
+        let images =
+            self.of_class(EvictionClass::UnusedImage).chain(self.of_class(EvictionClass::OldRevision));
+        images.map(|image| image.id).collect()
+    }
+
+    /// Returns the time of last use before which the content of a class is evicted, if any is.
+    pub fn cutoff_ms(&self, class: EvictionClass) -> Option<u64> {
+        self.of_class(class).map(|candidate| candidate.used_ms.saturating_add(1)).max()
+    }
+
+    fn of_class(&self, class: EvictionClass) -> impl Iterator<Item = &Candidate> {
+        self.selected.iter().filter(move |candidate| candidate.class == class)
+    }
+}
+
+impl ImageStore {
+    /// Returns `true` if the disk usage is above the high watermark.
+    pub fn is_above(&self, watermark: Watermark) -> Result<bool, Error> {
+        Ok(DiskUsage::measure(&self.inner.config.root)?.excess_bytes(watermark) > 0)
+    }
+
+    /// Selects what has to be evicted to reach the low watermark, if the disk usage is above the high one.
+    pub fn plan_eviction(
+        &self,
+        needs: &ImageNeeds,
+        builds: &BuildFiles,
+        watermark: Watermark,
+    ) -> Result<EvictionPlan, Error> {
+        let excess_bytes = DiskUsage::measure(&self.inner.config.root)?.excess_bytes(watermark);
+        let (mut sizes, planned_ms) = (self.inner.layers.sizes(), timestamp::now_ms());
+        let state = self.inner.lock_state();
+        let classes = evictable_images(&state, needs, planned_ms, watermark.age_min);
+        let is_idle = |used_ms: u64| builds.running_since_ms.is_none_or(|since_ms| used_ms < since_ms);
+        let mut users: Vec<(Option<EvictionClass>, u64, Digest, Vec<Digest>)> = Vec::new();
+        for (id, image) in &state.index.tables().images {
+            users.push((classes.get(id).copied(), image.used_ms, *id, image.layers.clone()));
+        }
+        for (key, layer, used_ms) in state.build_cache.steps_with_layers() {
+            users.push((is_idle(used_ms).then_some(EvictionClass::BuildStep), used_ms, key, vec![layer]));
+        }
+        drop(state);
+        for (number, directory) in builds.directories.iter().enumerate() {
+            let (BuildDirectory { class, used_ms, size_bytes }, id) =
+                (*directory, Digest::of(&number.to_le_bytes()));
+            sizes.insert(id, size_bytes);
+            users.push((is_idle(used_ms).then_some(class), used_ms, id, vec![id]));
+        }
+        for layer in users.iter().filter(|(class, ..)| class.is_none()).flat_map(|(.., layers)| layers) {
+            sizes.remove(layer);
+        }
+        let candidates = users.into_iter().filter_map(|(class, used_ms, id, layers)| {
+            let layers = layers.into_iter().filter_map(|layer| Some((layer, *sizes.get(&layer)?))).collect();
+            Some(Candidate { class: class?, used_ms, id, layers })
+        });
+        Ok(EvictionPlan { selected: eviction::select(candidates.collect(), excess_bytes), planned_ms })
+    }
+
+    /// Removes the build steps and images of a plan, except for the images `in_use` and what was used after the planning.
+    pub async fn evict(
+        &self,
+        plan: &EvictionPlan,
+        mut in_use: BTreeSet<Digest>,
+    ) -> Result<PruneResult, Error> {
+        let steps: BTreeSet<Digest> = plan.of_class(EvictionClass::BuildStep).map(|step| step.id).collect();
+        let (images, planned, planned_ms) = (self.clone(), plan.images(), plan.planned_ms);
+        if steps.is_empty() && planned.is_empty() {
+            return Ok(PruneResult::default());
+        }
+        let removal = self.run_removal(move || {
+            let mut state = images.inner.lock_state();
+            state.build_cache.remove(&steps, planned_ms);
+            in_use.extend(state.pinned_uses().map(|pinned| pinned.image));
+            let records = &state.index.tables().images;
+            let is_unused =
+                |id: &Digest| records.get(id).is_some_and(|it| it.used_ms.max(it.tagged_ms) <= planned_ms);
+            let unused: Vec<Digest> = planned.difference(&in_use).copied().filter(is_unused).collect();
+            let removed = images.remove_with_references(&mut state, &unused);
+            drop(state);
+            // If the index cannot be written, the layers of the steps make room for the next attempt.
+            let reclaimed_bytes = images.remove_unreferenced_blocking()?;
+            Ok(PruneResult { removed: removed?, reclaimed_bytes })
+        });
+        let result = removal.await?;
+        self.save_build_cache().await?;
+        Ok(result)
+    }
+}
+
+/// Returns the images that may be evicted, with their classes.
+fn evictable_images(
+    state: &State,
+    needs: &ImageNeeds,
     now_ms: u64,
     age_min: Duration,
-) -> Vec<Candidate> {
-    let embedded: BTreeSet<Digest> = tables.embedded.values().map(|embedded| embedded.id).collect();
-    let age_min_ms = u64::try_from(age_min.as_millis()).unwrap_or(u64::MAX);
-    let removable = tables.images.iter().filter(|(id, record)| {
-        let is_old = now_ms.saturating_sub(record.used_ms) >= age_min_ms;
-        is_old && !keep.contains(id) && !embedded.contains(id)
-    });
-    removable.map(|(id, record)| Candidate { id: *id, used_ms: record.used_ms }).collect()
-}
-
-type LayerSizes = BTreeMap<Digest, BTreeMap<Digest, u64>>;
-
-fn layer_sizes(tables: &Tables, sizes: &BTreeMap<Digest, u64>) -> LayerSizes {
-    let sized = |layer: &Digest| (*layer, sizes.get(layer).copied().unwrap_or(0));
-    tables.images.iter().map(|(id, record)| (*id, record.layers.iter().map(sized).collect())).collect()
-}
-
-/// Selects images to remove, least recently used first. A layer frees space only when the last image that uses it is
-/// removed.
-fn select_images(
-    candidates: &[Candidate],
-    layers: &LayerSizes,
-    disk: DiskUsage,
-    watermark: Watermark,
-) -> Vec<Digest> {
-    if disk.used_bytes <= disk.bytes_at(watermark.high_percent) {
-        return Vec::new();
-    }
-    let mut surplus = disk.used_bytes.saturating_sub(disk.bytes_at(watermark.low_percent));
-    let mut users: BTreeMap<Digest, usize> = BTreeMap::new();
-    for layer in layers.values().flat_map(BTreeMap::keys) {
-        *users.entry(*layer).or_default() += 1;
-    }
-    let mut oldest_first = candidates.to_vec();
-    oldest_first.sort_by_key(|candidate| (candidate.used_ms, candidate.id));
-    let mut selected = Vec::new();
-    for candidate in oldest_first {
-        if surplus == 0 {
-            break;
+) -> BTreeMap<Digest, EvictionClass> {
+    let tables = state.index.tables();
+    let mut kept = needs.needed.clone();
+    // Unreadable images may be the only copies, so that only users remove them.
+    kept.extend(state.unreadable.keys());
+    // The embedded image takes no space, as it is a hard link to the running program.
+    kept.extend(tables.embedded.values().map(|embedded| embedded.id));
+    // Archives that no revision has yet have a longer grace period, and a collection of their own.
+    let mut awaited = tables.archives();
+    kept.extend(awaited.difference(&needs.old_revisions));
+    for (tag, id) in state.tag_times.local_tags(tables) {
+        awaited.insert(id);
+        if !needs.old_revisions.contains(&id) || !needs.old_tags.contains(tag) {
+            kept.insert(id);
         }
-        for (layer, size) in layers.get(&candidate.id).into_iter().flatten() {
-            if let Some(count) = users.get_mut(layer) {
-                *count -= 1;
-                surplus = if *count == 0 { surplus.saturating_sub(*size) } else { surplus };
-            }
-        }
-        selected.push(candidate.id);
     }
-    selected
+    let classify = |id: &Digest, used_ms: u64| {
+        let is_recent = Duration::from_millis(now_ms.saturating_sub(used_ms)) < age_min;
+        if needs.old_revisions.contains(id) {
+            // Quick deployments must not wait. But a new deployment may have just built or uploaded the same content.
+            (!is_recent || !awaited.contains(id)).then_some(EvictionClass::OldRevision)
+        } else {
+            (!is_recent).then_some(EvictionClass::UnusedImage)
+        }
+    };
+    let unneeded = tables.images.iter().filter(|(id, _)| !kept.contains(*id));
+    unneeded.filter_map(|(id, record)| Some((*id, classify(id, record.used_ms)?))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::index::ImageRecord;
 
-    fn digest(name: &str) -> Digest {
-        Digest::of(name.as_bytes())
-    }
-
-    /// Images as `name@last use: layer=size layer=size`; kept ones start with `!`. The disk has 1000 bytes.
-    fn check(images: &str, used_bytes: u64, expected: &str) {
-        let (mut tables, mut sizes, mut names, mut keep) =
-            (Tables::default(), BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        for image in images.split('|').map(str::trim) {
-            let (head, layers) = image.split_once(':').unwrap();
-            let (name, used) = head.split_once('@').unwrap();
-            let id = digest(name.trim_start_matches('!'));
-            if name.starts_with('!') {
-                keep.insert(id);
-            }
-            names.insert(id, name.to_owned());
-            let mut record = ImageRecord {
-                layers: Vec::new(),
-                manifest: None,
-                tagged_ms: 0,
-                used_ms: used.parse().unwrap(),
-            };
-            for layer in layers.split_whitespace() {
-                let (layer, size) = layer.split_once('=').unwrap();
-                sizes.insert(digest(layer), size.parse().unwrap());
-                record.layers.push(digest(layer));
-            }
-            tables.images.insert(id, record);
-        }
-        let watermark = Watermark { age_min: Duration::from_millis(10), ..Watermark::default() };
-        let candidates = find_candidates(&tables, &keep, 100, watermark.age_min);
-        let disk = DiskUsage { used_bytes, total_bytes: 1000 };
-
-        let selected = select_images(&candidates, &layer_sizes(&tables, &sizes), disk, watermark);
-
-        let selected_names: Vec<&str> = selected.iter().map(|id| names[id].as_str()).collect();
-        assert_eq!(selected_names.join(" "), expected, "{images} with {used_bytes} used");
+    fn disk(used_bytes: u64) -> DiskUsage {
+        DiskUsage { used_bytes, total_bytes: 1000 }
     }
 
     #[test]
-    fn least_recently_used_images_are_removed_until_the_low_watermark() {
-        check("a@1: l=100 | b@2: m=100", 850, "");
-        check("a@1: l=100 | b@2: m=100", 851, "a");
-        check("a@2: l=100 | b@1: m=100", 900, "b");
-        check("a@2: l=100 | b@1: m=99", 900, "b a");
-        check("a@1: l=10 | b@2: m=10", 999, "a b");
-        check("a@1: | b@2: m=200", 900, "a b");
+    fn eviction_begins_above_the_high_watermark_and_ends_at_the_low_one() {
+        let disabled = Watermark { high_percent: 100, ..Watermark::default() };
+
+        assert_eq!([850, 851, 1000].map(|used| disk(used).excess_bytes(Watermark::default())), [0, 51, 200]);
+        assert_eq!(disk(1000).excess_bytes(disabled), 0);
     }
 
     #[test]
-    fn full_disk_is_not_above_a_hundred_percent() {
-        let disk = DiskUsage { used_bytes: 4096, total_bytes: 4096 };
+    fn watermarks_of_a_shared_disk_lie_above_its_usage() {
+        let watermarks = [130, 700, 900, 975, 1000].map(|used| Watermark::above(disk(used)));
 
-        assert_eq!(disk.bytes_at(100), disk.used_bytes);
-    }
-
-    #[test]
-    fn protected_and_recent_images_are_kept() {
-        check("!a@1: l=500 | b@2: m=100", 990, "b");
-        check("a@91: l=500 | b@90: m=100", 990, "b");
-        check("!a@1: l=500", 990, "");
-    }
-
-    #[test]
-    fn shared_layer_is_freed_with_its_last_image() {
-        check("a@1: base=90 x=10 | b@2: base=90 y=10 | c@3: z=100", 900, "a b");
-        check("a@1: base=90 x=10 | !b@2: base=90 y=10 | c@3: z=100", 900, "a c");
-        check("a@1: l=100 l=100 | b@2: m=10", 900, "a");
+        let percents = watermarks.map(|it| (it.high_percent, it.low_percent));
+        assert_eq!(percents, [(85, 80), (85, 80), (95, 92), (99, 98), (100, 100)]);
     }
 }

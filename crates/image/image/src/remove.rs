@@ -168,7 +168,7 @@ impl ImageStore {
     }
 
     /// Runs a removal and waits until the leader knows of it, so that the user's next command finds no removed tag.
-    async fn run_removal<T: Send + 'static>(
+    pub(crate) async fn run_removal<T: Send + 'static>(
         &self,
         remove: impl FnOnce() -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {

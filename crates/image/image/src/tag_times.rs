@@ -103,10 +103,12 @@ impl TagTimes {
         })
     }
 
-    /// Returns the images with a tag on this node, in a repository that they were neither pulled from nor pushed to.
-    pub(crate) fn locally_tagged(&self, tables: &Tables) -> BTreeSet<Digest> {
-        let tags = tables.references.keys().filter_map(|name| self.own_tag(tables, name));
-        tags.filter(|image| !image.is_from_registry).map(|image| image.id).collect()
+    /// Returns the tags of this node in repositories that their images were neither pulled from nor pushed to.
+    pub(crate) fn local_tags<'a>(&self, tables: &'a Tables) -> Vec<(&'a str, Digest)> {
+        let tags = tables.references.keys().filter_map(|name| Some((name, self.own_tag(tables, name)?)));
+        tags.filter(|(_, image)| !image.is_from_registry)
+            .map(|(name, image)| (name.as_str(), image.id))
+            .collect()
     }
 
     /// Describes a tag of this node. `has_digest` tells whether an image has a digest in a repository.

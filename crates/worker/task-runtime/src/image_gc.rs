@@ -1,8 +1,7 @@
-//! Garbage collection of images, before they fill the disk.
+//! Garbage collection of what can be built or fetched again, before it fills the disk.
 //!
-//! It runs periodically, and after images were added. The crate `image` selects which unused images are removed. The
-//! images in use are determined here: those of all containers, those that the managers name for services, and the last two
-//! of each service that this node runs or ran.
+//! The crate `image` selects what is evicted. What is needed is determined here: the images of containers, and those that
+//! the managers name for services. Without managers, the last two of each service that this node runs or ran stay too.
 
 mod services;
 
@@ -14,15 +13,30 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use blocking_task::spawn_blocking;
-use engine::{Action, EventSubject, Events};
-use image::{Digest, ImageStore, Removed, Watermark};
+use engine::{Action, EventSubject, Events, RemoveOptions};
+use image::{BuildFiles, Digest, EvictionPlan, ImageNeeds, ImageStore, Reference, Removed, Watermark};
 use tokio::sync::{Notify, watch};
 
 use crate::clock;
+use crate::log_archive::LogArchive;
 use services::ServiceImages;
 
-/// Interval between checks of the disk usage, which also grows without new images. A check is one system call.
-const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+/// Interval between checks of the disk usage, which also grows during a build. A check is one system call.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause while nothing can be evicted, since each attempt asks the managers.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The time for which a build or a download waits for an eviction, which continues without it.
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
+const ARCHIVE_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The directories that builds keep on this node.
+#[async_trait]
+pub trait BuildDirectories: Send + Sync {
+    async fn list(&self) -> BuildFiles;
+
+    /// Removes those that a plan selects.
+    async fn evict(&self, plan: &EvictionPlan);
+}
 
 /// The services of the cluster.
 #[async_trait]
@@ -37,8 +51,8 @@ pub trait ClusterServices: Send + Sync {
 /// The images that pruning has to keep for services.
 pub struct ProtectedImages {
     pub ids: BTreeSet<Digest>,
-    /// Those of `ids` that only revisions need, and that can be pulled again. A full disk takes precedence over them.
-    evictable: BTreeSet<Digest>,
+    /// The same images, as a nearly full disk treats them.
+    needs: ImageNeeds,
     /// Why the managers could not be asked. `ids` then has every image that may be a last copy.
     pub error: Option<String>,
 }
@@ -51,6 +65,7 @@ pub struct ImageGc {
     watermark: Watermark,
     cluster: Box<dyn ClusterServices>,
     wake: Notify,
+    evicted: Notify,
 }
 
 impl ImageGc {
@@ -63,7 +78,7 @@ impl ImageGc {
         cluster: Box<dyn ClusterServices>,
     ) -> io::Result<Self> {
         let services = Arc::new(ServiceImages::open(file)?);
-        Ok(Self { images, engine, services, watermark, cluster, wake: Notify::new() })
+        Ok(Self { images, engine, services, watermark, cluster, wake: Notify::new(), evicted: Notify::new() })
     }
 
     /// Records that a container is about to be created from an image, which protects the image for some time.
@@ -86,22 +101,55 @@ impl ImageGc {
         task.await.expect("recording an image does not panic");
     }
 
-    /// Triggers a check of the disk usage, after images were added.
-    pub fn trigger(&self) {
-        self.wake.notify_one();
+    /// Waits for an eviction if the disk is nearly full. Builds and downloads call it before they begin.
+    pub async fn make_room(&self) {
+        if self.is_nearly_full() {
+            let evicted = self.evicted.notified();
+            self.wake.notify_one();
+            let _continues = tokio::time::timeout(EVICTION_TIMEOUT, evicted).await;
+        }
     }
 
-    /// Checks the disk usage periodically, until `stopped` is true.
-    pub async fn run(&self, mut stopped: watch::Receiver<bool>) {
-        let collections = async {
+    fn is_nearly_full(&self) -> bool {
+        self.images.is_above(self.watermark).unwrap_or(false)
+    }
+
+    /// Watches the disk usage, until `stopped` is true.
+    pub async fn run(
+        &self,
+        builds: &dyn BuildDirectories,
+        logs: &Arc<LogArchive>,
+        mut stopped: watch::Receiver<bool>,
+    ) {
+        let evictions = async {
+            loop {
+                let mut pause = CHECK_INTERVAL;
+                if self.is_nearly_full() {
+                    match self.evict(builds, logs).await {
+                        Ok(plan) if !plan.is_empty() => {}
+                        Ok(_) => pause = RETRY_INTERVAL,
+                        Err(error) => {
+                            tracing::warn!(
+                                error = error.error_chain(),
+                                "cannot free space on a nearly full disk"
+                            );
+                            pause = RETRY_INTERVAL;
+                        }
+                    }
+                }
+                self.evicted.notify_waiters();
+                let _woken = tokio::time::timeout(pause, self.wake.notified()).await;
+            }
+        };
+        let archives = async {
             loop {
                 self.collect_archives().await;
-                self.collect().await;
-                let _triggered = tokio::time::timeout(CHECK_INTERVAL, self.wake.notified()).await;
+                tokio::time::sleep(ARCHIVE_INTERVAL).await;
             }
         };
         tokio::select! {
-            () = collections => {}
+            () = evictions => {}
+            () = archives => {}
             // A dropped sender also means stop.
             _ = stopped.wait_for(|stop| *stop) => {}
         }
@@ -109,25 +157,40 @@ impl ImageGc {
 
     /// Returns the images of services. Every node keeps its copy, so that concurrent prunes need no coordination.
     pub async fn protected_images(&self) -> ProtectedImages {
+        // This also forgets the services that have left the node.
+        let recorded = self.recorded_images().await;
         match self.cluster.images().await {
             Ok(used) => {
-                let ids_of = |is_selected: fn(&model::UsedImage) -> bool| {
-                    let selected = || used.iter().filter(|(_, image)| is_selected(image));
-                    let mut ids = self.images.images_for_tasks(selected().map(|(name, _)| name.as_str()));
-                    ids.extend(selected().filter_map(|(_, image)| image.id));
-                    ids
-                };
-                let ids = ids_of(|_| true);
-                let needed =
-                    &ids_of(|image| !image.is_only_in_revisions) | &self.images.irreplaceable_images();
-                ProtectedImages { evictable: &ids - &needed, ids, error: None }
+                let mut needs = self.needs_of(&used);
+                let ids = &needs.needed | &needs.old_revisions;
+                // A host may be without its cluster only until a backup is restored.
+                if used.is_empty() {
+                    needs.needed = recorded;
+                }
+                ProtectedImages { ids, needs, error: None }
             }
             Err(error) => {
-                let mut ids = self.recorded_images().await;
-                ids.extend(self.images.irreplaceable_images());
-                ProtectedImages { ids, evictable: BTreeSet::new(), error: Some(format::error_chain(&*error)) }
+                let ids = &recorded | &self.images.irreplaceable_images();
+                let needs = ImageNeeds { needed: ids.clone(), ..ImageNeeds::default() };
+                ProtectedImages { ids, needs, error: Some(format::error_chain(&*error)) }
             }
         }
+    }
+
+    fn needs_of(&self, used: &BTreeMap<String, model::UsedImage>) -> ImageNeeds {
+        let (old, needed): (Vec<_>, Vec<_>) = used.iter().partition(|(_, image)| image.is_only_in_revisions);
+        let ids = |images: &[(&String, &model::UsedImage)]| {
+            let mut ids = self.images.images_for_tasks(images.iter().map(|(name, _)| name.as_str()));
+            ids.extend(images.iter().filter_map(|(_, image)| image.id));
+            ids
+        };
+        // A tag without a digest may mean a later build by now.
+        let tags = |images: &[(&String, &model::UsedImage)]| -> BTreeSet<String> {
+            let tags =
+                images.iter().filter_map(|(name, _)| name.split_once('@')?.0.parse::<Reference>().ok());
+            tags.map(|tag| tag.to_string()).collect()
+        };
+        ImageNeeds { needed: ids(&needed), old_revisions: ids(&old), old_tags: &tags(&old) - &tags(&needed) }
     }
 
     /// Returns the id of a service's image whose manifest was pushed to the registry of the cluster.
@@ -154,19 +217,48 @@ impl ImageGc {
         }
     }
 
-    async fn collect(&self) {
-        let mut service_images = self.recorded_images().await;
-        if matches!(self.images.is_above(self.watermark), Ok(false)) {
-            return;
+    async fn evict(
+        &self,
+        builds: &dyn BuildDirectories,
+        logs: &Arc<LogArchive>,
+    ) -> Result<EvictionPlan, image::Error> {
+        // The listing can be slow, and the answer of the managers has to be recent.
+        let files = builds.list().await;
+        let mut needs = self.protected_images().await.needs;
+        needs.needed.extend(self.engine.delivered_archives().await.iter().map(model::ProjectArchive::digest));
+        let ended = self.ended_task_containers();
+        let (history, others): (Vec<_>, Vec<_>) =
+            self.engine.images_in_use().into_iter().partition(|used| ended.contains(&used.container));
+        needs.needed.extend(others.iter().map(|used| used.image));
+        let plan = self.images.plan_eviction(&needs, &files, self.watermark)?;
+        let images = plan.images();
+        for used in history.iter().filter(|used| images.contains(&used.image)) {
+            logs.add_container(&used.container).await;
+            let options = RemoveOptions { force: false, volumes: false, link: false };
+            if let Err(error) = self.engine.remove(&used.container, options).await {
+                tracing::debug!(container = used.container, %error, "cannot remove the container of an ended task");
+            }
         }
-        let protected = self.protected_images().await;
-        service_images.extend(&protected.ids - &protected.evictable);
-        let container_images = self.engine.images_in_use().into_iter().map(|used| used.image);
-        let in_use: Vec<Digest> = service_images.into_iter().chain(container_images).collect();
-        match self.images.collect_garbage(&in_use, self.watermark).await {
-            Ok(pruned) => publish_removed(self.engine.events(), &pruned.removed),
-            Err(error) => tracing::warn!(error = error.error_chain(), "cannot remove unused images"),
+        let in_use = self.engine.images_in_use().into_iter().map(|used| used.image).collect();
+        let result = self.images.evict(&plan, in_use).await;
+        builds.evict(&plan).await;
+        let image::PruneResult { removed, reclaimed_bytes } = result?;
+        if reclaimed_bytes > 0 {
+            tracing::warn!(
+                ?removed,
+                reclaimed_bytes,
+                "evicted build steps or images: the disk is nearly full"
+            );
         }
+        publish_removed(self.engine.events(), &removed);
+        Ok(plan)
+    }
+
+    /// Returns the containers that only the history of tasks keeps. They never run again.
+    fn ended_task_containers(&self) -> BTreeSet<String> {
+        let containers = self.engine.containers().list().into_iter();
+        let exited = containers.filter(|status| matches!(status.phase, container::Phase::Exited(_)));
+        exited.filter(|status| crate::task_of(status).is_some()).map(|status| status.id).collect()
     }
 
     fn services_with_containers(&self) -> BTreeSet<String> {

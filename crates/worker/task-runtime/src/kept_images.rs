@@ -90,8 +90,8 @@ impl Runtime {
                 "No such image: {name}: nodes copy an image only by its name or its full ID"
             )));
         };
+        self.image_gc.make_room().await;
         let copied = self.images.copy_by_id(id).await;
-        self.image_gc.trigger();
         copied.map_err(|error| unavailable(error.error_chain()))
     }
 

@@ -5,7 +5,7 @@
 //! * [`Overlays`] attaches standalone containers to them, and [`DnsServer`] answers the queries of all containers.
 //! * [`TaskEvidence`] reports the last output of failed tasks, and the sockets of running ones.
 //! * [`LogArchive`](log_archive::LogArchive) keeps the logs of removed containers.
-//! * [`ImageGc`](image_gc::ImageGc) removes images that neither containers nor services use.
+//! * [`ImageGc`](image_gc::ImageGc) evicts the build cache and unneeded images from a nearly full disk.
 //!
 //! It decides nothing about tasks: the crate `agent` says when each operation is due.
 

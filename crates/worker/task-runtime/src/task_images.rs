@@ -68,8 +68,8 @@ impl Runtime {
             }
         }
         let credentials = pull::decode(credentials);
+        self.image_gc.make_room().await;
         let pulled = pull::with_credentials(&self.images, &reference, &credentials, requester).await;
-        self.image_gc.trigger();
         if pulled.is_err()
             && let Some(image) = self.loaded_image(name, &reference).await
         {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ::image::ImageStore;
+use ::image::{BuildDirectory, BuildFiles, EvictionClass, EvictionPlan, ImageStore};
 use async_trait::async_trait;
 use builder::Protocol;
 use buildkit_server::{BuildRecord, CacheKind, CacheRecord, HttpBuild, Output, PruneOptions, Server};
@@ -15,7 +15,7 @@ use engine_json as json;
 use engine_json::container::{BuildCache, BuildCachePruned};
 use futures_util::{StreamExt, stream};
 use network::{Bridge, Network};
-use task_runtime::image_gc::ImageGc;
+use task_runtime::image_gc::{BuildDirectories, ImageGc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Daemon;
@@ -33,6 +33,7 @@ pub struct BuildHost {
     pub image_gc: Arc<ImageGc>,
 }
 
+#[async_trait]
 impl buildkit_server::BuildEnvironment for BuildHost {
     fn id(&self) -> String {
         self.id.clone()
@@ -42,8 +43,39 @@ impl buildkit_server::BuildEnvironment for BuildHost {
         self.gateway.unwrap_or_else(|| self.network.address_on(Bridge::Open).address().into())
     }
 
-    fn collect_garbage(&self) {
-        self.image_gc.trigger();
+    async fn make_room(&self) {
+        self.image_gc.make_room().await;
+    }
+}
+
+/// The cache mounts and the copies of contexts of the BuildKit server.
+pub struct BuildKitDirectories(pub Arc<Server>);
+
+const DIRECTORY_CLASSES: [(CacheKind, EvictionClass); 2] =
+    [(CacheKind::Context, EvictionClass::BuildContext), (CacheKind::Mount, EvictionClass::CacheMount)];
+
+#[async_trait]
+impl BuildDirectories for BuildKitDirectories {
+    async fn list(&self) -> BuildFiles {
+        // It fails only while the daemon stops.
+        let records = self.0.cache_records().await.unwrap_or_default();
+        let directories = records.into_iter().filter(|record| !record.is_in_use).filter_map(|record| {
+            let (_, class) = DIRECTORY_CLASSES.into_iter().find(|(kind, _)| *kind == record.kind)?;
+            Some(BuildDirectory { class, used_ms: record.used_ms?, size_bytes: record.size_bytes })
+        });
+        BuildFiles { directories: directories.collect(), running_since_ms: self.0.running_since_ms() }
+    }
+
+    async fn evict(&self, plan: &EvictionPlan) {
+        for (kind, class) in DIRECTORY_CLASSES {
+            let Some(used_ms_min) = plan.cutoff_ms(class) else { continue };
+            match self.0.prune(PruneOptions { kinds: vec![kind], used_ms_min, kept_bytes: 0 }).await {
+                Ok(removed) => {
+                    tracing::warn!(?removed, "evicted directories of builds: the disk is nearly full")
+                }
+                Err(error) => tracing::warn!(%error, "cannot evict directories of builds"),
+            }
+        }
     }
 }
 
@@ -144,8 +176,8 @@ impl ResultLoader {
         // The copy decides, even if the connection has failed after the build.
         output.retain(|later| later.error_detail.is_none());
         output.insert(0, record);
+        image_gc.make_room().await;
         let result = Box::pin(copy_and_tag(&images, &id, &build)).await;
-        image_gc.trigger();
         if let Err(error) = result {
             let text = format!("cannot copy the image from node {}: {}", build.node_name, error.message);
             return vec![json::Progress::error(text)];

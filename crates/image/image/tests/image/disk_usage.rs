@@ -150,13 +150,10 @@ fn nearly_full_disk_evicts_least_recently_used_images() {
             images.pull(&name.parse().unwrap(), None, None, &ProgressReporter::none()).await.unwrap();
             ids.push(images.inspect(name).unwrap().id);
         }
-        assert!(
-            images.collect_garbage(&[], watermark).await.unwrap().removed.is_empty(),
-            "12 of 16 MB are below the mark"
-        );
+        assert!(evict(&images, &[], watermark).await.removed.is_empty(), "12 of 16 MB are below the mark");
         std::fs::write(disk.join("other"), vec![0; 2_500_000]).unwrap();
 
-        let collected = images.collect_garbage(&ids[..1], watermark).await.unwrap();
+        let collected = evict(&images, &ids[..1], watermark).await;
 
         assert_eq!(collected.reclaimed_bytes, 4_000_000, "{collected:?}");
         let left: Vec<_> = images.list().into_iter().flat_map(|image| image.repo_tags).collect();
@@ -183,8 +180,58 @@ async fn garbage_collection_keeps_tags_that_cannot_be_pulled_again() {
     assert_eq!(store.images.list().len(), 4);
 
     let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
-    store.images.collect_garbage(&[], always).await.unwrap();
+    evict(&store.images, &[], always).await;
 
     assert!(store.images.find("loaded:1").is_some() && store.images.find("base:1").is_some());
     assert_eq!(store.images.list().len(), 2);
+}
+
+#[tokio::test]
+async fn old_revision_is_evicted_despite_its_own_tag_and_at_once_without_one() {
+    let store = TestStore::open().await;
+    let mut ids = Vec::new();
+    for (content, name) in ["shop:1", "shop:2", "shop:3", "shop:3"].into_iter().enumerate() {
+        let layer = LayerBuilder::new().file("file", content.to_string().as_bytes()).tar();
+        store.load(docker_archive(&[(&[name], &[layer])])).await.unwrap();
+        ids.push(store.images.inspect(name).unwrap().id);
+    }
+    store.images.tag("shop:2", &"kept:2".parse().unwrap()).await.unwrap();
+    let needs = image::ImageNeeds {
+        needed: [ids[3]].into(),
+        old_revisions: ids.iter().copied().collect(),
+        old_tags: ["shop:1", "shop:2"].map(|tag| tag.parse::<Reference>().unwrap().to_string()).into(),
+    };
+    let evicted = |age_min| {
+        let always = Watermark { high_percent: 0, low_percent: 0, age_min };
+        store.images.plan_eviction(&needs, &image::BuildFiles::default(), always).unwrap().images()
+    };
+
+    assert_eq!(evicted(Duration::MAX), [ids[2]].into());
+    assert_eq!(evicted(Duration::ZERO), [ids[0], ids[2]].into());
+}
+
+#[tokio::test]
+async fn cache_mount_of_a_running_build_is_not_evicted() {
+    let store = TestStore::open().await;
+    let class = image::EvictionClass::CacheMount;
+    let directories = [10, 20].map(|used_ms| image::BuildDirectory { class, used_ms, size_bytes: 1 });
+    let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
+
+    let cutoffs = [None, Some(20), Some(10)].map(|running_since_ms| {
+        let builds = image::BuildFiles { directories: directories.to_vec(), running_since_ms };
+        store.images.plan_eviction(&image::ImageNeeds::default(), &builds, always).unwrap().cutoff_ms(class)
+    });
+
+    assert_eq!(cutoffs, [Some(21), Some(11), None]);
+}
+
+/// Runs a garbage collection that keeps the `needed` images.
+pub(crate) async fn evict(
+    images: &ImageStore,
+    needed: &[image::Digest],
+    watermark: Watermark,
+) -> image::PruneResult {
+    let needs = image::ImageNeeds { needed: needed.iter().copied().collect(), ..Default::default() };
+    let plan = images.plan_eviction(&needs, &image::BuildFiles::default(), watermark).unwrap();
+    images.evict(&plan, needs.needed).await.unwrap()
 }

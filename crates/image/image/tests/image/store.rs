@@ -6,6 +6,7 @@ use std::time::Duration;
 use image::{Config, Error, Force, ImageStore, PruneFilter, Watermark};
 use tempfile::TempDir;
 
+use crate::disk_usage::evict;
 use crate::support::{LayerBuilder, TestStore, docker_archive};
 
 async fn closed_store() -> (TempDir, Config, image::Image) {
@@ -75,7 +76,7 @@ async fn images_that_cannot_be_read_are_listed_and_kept() {
     let images = ImageStore::open(config.clone()).await.unwrap();
     assert!(images.find("web:1").is_none());
     let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
-    assert!(images.collect_garbage(&[], always).await.unwrap().removed.is_empty());
+    assert!(evict(&images, &[], always).await.removed.is_empty());
     assert!(images.prune(&PruneFilter::default(), Vec::new()).await.unwrap().removed.is_empty());
     let listed = images.list();
     assert_eq!((listed.len(), &listed[0].repo_tags), (1, &before.repo_tags));
@@ -113,7 +114,7 @@ async fn garbage_collection_keeps_an_unreadable_image_without_a_tag() {
     images.load(std::io::Cursor::new(successor), &image::ProgressReporter::none()).await.unwrap();
 
     let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
-    images.collect_garbage(&[], always).await.unwrap();
+    evict(&images, &[], always).await;
 
     assert_eq!(images.list().len(), 2);
 }
@@ -164,7 +165,7 @@ async fn every_operation_is_send() {
     assert!(assert_send(images.push(&name, None, &nobody)).await.is_err());
     assert!(assert_send(images.login(&address, &image::Auth::default())).await.is_err());
     assert!(assert_send(images.import(tokio::io::repeat(1), image::ImportOptions::default())).await.is_err());
-    assert!(assert_send(images.collect_garbage(&[], image::Watermark::default())).await.is_ok());
+    assert!(assert_send(evict(&images, &[], Watermark::default())).await.removed.is_empty());
     assert!(assert_send(images.load(tokio::io::empty(), &nobody)).await.is_err());
     assert!(assert_send(images.save(&["x".to_owned()], tokio::io::sink())).await.is_err());
     assert!(assert_send(images.tag("x", &name)).await.is_err());

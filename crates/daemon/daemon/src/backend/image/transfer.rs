@@ -49,8 +49,8 @@ impl Transfer {
             // Without a list, `latest` may still come from a mirror or another node. If not, its error says why.
             let names = tags.as_deref().ok().filter(|tags| !tags.is_empty());
             for name in names.unwrap_or(std::slice::from_ref(&name)) {
+                self.image_gc.make_room().await;
                 let pulled = self.images.pull(name, auth.as_ref(), platform.as_ref(), &reporter).await;
-                self.image_gc.trigger();
                 self.publish(&pulled?.id.to_string(), name, Action::Pull);
             }
             if let Err(error) = tags {
@@ -131,11 +131,11 @@ impl Transfer {
         let (reporter, lines) = mpsc::channel(PROGRESS_CHANNEL_CAPACITY);
         let loading = tokio::spawn(async move {
             let reporter = if quiet { ProgressReporter::none() } else { ProgressReporter::new(reporter) };
+            self.image_gc.make_room().await;
             let loaded = self
                 .images
                 .load_platforms(StreamReader::new(archive), platforms, may_assign, &reporter)
                 .await;
-            self.image_gc.trigger();
             let loaded = loaded?;
             for image in &loaded {
                 let id = image.id.to_string();
@@ -161,8 +161,8 @@ impl Transfer {
         let ImportRequest { reference, message, changes, platform } = import;
         let name = if reference.is_empty() { None } else { Some(parse(&reference)?) };
         let import = ::image::ImportOptions { name: name.clone(), message, changes, platform };
+        self.image_gc.make_room().await;
         let imported = self.images.import(StreamReader::new(tree), import).await;
-        self.image_gc.trigger();
         let image = imported.map_err(|error| image_error(&error))?;
         let id = image.id.to_string();
         let display_name = name.map_or_else(|| id.clone(), |name| name.familiar());
