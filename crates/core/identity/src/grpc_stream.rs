@@ -42,7 +42,8 @@ impl AsyncRead for GrpcStream {
         while self.unread.is_empty() {
             match ready!(Pin::new(&mut self.incoming).poll_next(context)) {
                 Some(Ok(message)) => self.unread = message.data,
-                Some(Err(status)) => return Poll::Ready(Err(io::Error::other(status))),
+                // A status displays its source in the debug format.
+                Some(Err(status)) => return Poll::Ready(Err(io::Error::other(status.message()))),
                 None => return Poll::Ready(Ok(())),
             }
         }
