@@ -398,6 +398,7 @@ fn masked_stack_is_refused() {
 
     assert_eq!(error("C/Env", json!(["A=***", "B"])), Some(Error::Masked("s".into())));
     assert_eq!(error("Labels/traefik.frontend.auth.basic", json!("***")), Some(Error::Masked("s".into())));
+    assert_eq!(error("C/Args", json!(["***", "***"])), Some(Error::Masked("s".into())));
     assert_eq!(error("C/Env", json!(["A=***", "B=1"])), None);
 }
 

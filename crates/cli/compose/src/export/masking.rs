@@ -16,6 +16,8 @@ pub(crate) fn is_masked(objects: Objects<'_>) -> bool {
     if values.peek().is_some() {
         return values.all(|value| value == MASK.as_bytes());
     }
-    // Labels and options of volumes.
-    objects.services.iter().any(|service| json!(service.spec).to_string().contains(&format!("\":\"{MASK}\"")))
+    // Labels, options of volumes, and commands.
+    let masks = [format!("\":\"{MASK}\""), format!("\":[\"{MASK}\"")];
+    let mut specs = objects.services.iter().map(|service| json!(service.spec).to_string());
+    specs.any(|spec| masks.iter().any(|mask| spec.contains(mask)))
 }
