@@ -256,7 +256,7 @@ fn stack_is_deployed_through_its_plan() {
     look_without_permission_to_change(&page);
     edit_beside_another_client(&page);
     page.browser.click("Remove");
-    page.confirm("Remove", &["service shop_web", "secret shop_key", "drover stack rm shop"]);
+    page.confirm("Remove", &["service shop_web", "may have no other copy", "drover stack rm shop"]);
     page.shows("main", &["There are no stacks"]);
 }
 

@@ -74,9 +74,8 @@ impl WebCommand {
                 return Ok(Command::Env(env::Command::Import { stack, file: ".env".into(), upload }));
             }
             Self::Export { stack } => (vec!["export".to_owned()], stack, None),
-            // The user has confirmed a dialog that lists the secrets, and warns of their loss.
             Self::Rm { stack, accept_risks } => {
-                let mut words = vec!["rm".to_owned(), "--accept-risk=owned-secret".to_owned()];
+                let mut words = vec!["rm".to_owned()];
                 words.extend(acceptances(&accept_risks));
                 (words, stack, None)
             }
@@ -113,12 +112,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn confirmed_removal_accepts_only_the_loss_of_secrets_and_the_chosen_risks() {
+    fn confirmed_removal_accepts_only_the_chosen_risks() {
         let accept_risks = vec![Risk::RemovedRestriction.to_string()];
 
         let command = WebCommand::Rm { stack: "shop".to_owned(), accept_risks }.into_command().unwrap();
 
         let Command::Rm(arguments) = command else { panic!("not a removal") };
-        assert_eq!(arguments.risks.accept_risk, [Risk::OwnedSecret, Risk::RemovedRestriction]);
+        assert_eq!(arguments.risks.accept_risk, [Risk::RemovedRestriction]);
     }
 }

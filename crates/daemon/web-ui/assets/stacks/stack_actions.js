@@ -137,9 +137,9 @@ export function openRemoveDialog(app, name) {
     acceptsRisks: true,
     preview: async () => {
       if (!hasClient()) throw new Error(NEEDS_CLIENT);
-      const removed = await Promise.all(["service", "secret", "config", "network"].map(steps));
-      const warning = "Warning: this cannot be undone without the files of the stack. An export lacks its secrets.";
-      return [warning, "Named volumes stay.", ...removed.flat()];
+      const removed = await Promise.all(["service", "network"].map(steps));
+      const warning = "Warning: this cannot be undone without the files of the stack.";
+      return [warning, "Named volumes stay, and so do secrets and configs that may have no other copy.", ...removed.flat()];
     },
     command: () => commandLine("stack", "rm", name),
     apply: (accepted) => app.navigateAfter(run({ Command: "rm", Stack: name, AcceptRisks: accepted }), href("stacks")),
