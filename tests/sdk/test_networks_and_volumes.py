@@ -114,6 +114,16 @@ class Volumes(TestCase):
         archive = send(manager, "GET", "/drover/volumes/moved/export?node=w1").content
         self.assertEqual(unpack([archive]), {"file": b"content"})
 
+    def test_manager_removes_the_volume_of_a_worker(self) -> None:
+        send(manager, "POST", "/drover/volumes/distant/import?node=w1", data=pack({"file": b"content"}))
+        space = send(worker, "GET", "/drover/volume-space?name=distant").json()
+        of_stack = send(manager, "POST", "/drover/stacks/distant/remove-volumes").json()
+
+        send(manager, "POST", "/drover/volumes/distant/remove?node=w1")
+
+        self.assertEqual((list(space["UsedBytes"]), of_stack["Removed"]), (["distant"], []))
+        self.assertEqual(worker.volumes.list(filters={"name": "^distant$"}), [])
+
     def test_worker_inspects_its_paths(self) -> None:
         kinds = {"/etc": "directory", "/etc/passwd": "file", "/dev/null": "other", "/no/such": "missing"}
 

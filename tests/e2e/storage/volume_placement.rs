@@ -244,6 +244,13 @@ fn each_slot_keeps_its_volume_until_volumes_are_per_node() {
     lab.drover("m1", &format!("{update} --accept-risk abandoned-data")).success();
 
     assert_ne!(&nodes()["shop_db.1"], drained);
+
+    lab.docker("w1", "volume create --label com.docker.stack.namespace=shop shop_copy").success();
+    lab.drover("m1", "stack rm shop").success();
+    lab.drover("m1", "stack rm --volumes shop")
+        .prints(&[&format!("Removed volume data-1 on node {drained}")]);
+
+    assert_eq!(lab.drover("m1", "volume ls --all-nodes --quiet").success(), "shop_copy");
 }
 
 #[test]
@@ -270,8 +277,12 @@ fn volume_of_a_service_without_replicas_is_not_pruned() {
     // This one has never had a task.
     let service = Service::create(&lab, "m1", "pg", &format!("--replicas 0 {DATABASE}"));
     wait_for("volume ls -q -f dangling=true", "");
-    let removed = lab.drover(&node, "volume rm data");
-    assert!(removed.is_success() && removed.stderr.contains("had the data of pg"), "{}", removed.stderr);
+    lab.docker(&node, "volume rm --force data").fails_with(&["in use by the service pg"]);
+    lab.drover("m1", "volume rm data").fails_with(&["in use by the service pg"]);
+    lab.docker("m1", "volume create data").success();
+    lab.drover("m1", "volume rm data").fails_with(&[&format!("choose one of m1, {node} with --node")]);
+    lab.drover("m1", "volume rm --discard --node m1 data").success();
+    lab.drover("m1", "volume rm --discard data").success();
     lab.drover("m1", "service scale --detach pg=1").success();
     service.wait_until_running(1);
     assert_eq!(lab.docker("m1", "exec pg.1 ls /data").success(), "");

@@ -428,7 +428,7 @@ async fn volume_commands_send_the_expected_requests_and_print_the_results() {
         ),
         ("volume ls -q", "", "GET /volumes", "b2\nb10\nzz\n"),
         ("volume create -o type=tmpfs --label a=b data", "", "POST /volumes/create", "data\n"),
-        ("volume rm -f a", "", "DELETE /volumes/a?force=1", ""),
+        ("volume rm -f a", "", "DELETE /volumes/a?locate=1&force=1", ""),
         (
             "volume prune -af",
             "",

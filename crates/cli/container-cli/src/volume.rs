@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
-use client::{Context, Route, for_each_name, parse_filters, percent_encode_path};
+use client::{Context, Route, for_each_name, parse_filters, percent_encode, percent_encode_path};
 use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumesPruned};
 use flags::text::pairs;
 use serde_json::json;
@@ -89,6 +89,12 @@ pub struct Rm {
     /// Do not fail if a volume does not exist
     #[arg(short, long)]
     force: bool,
+    /// The node of the volumes, by name or id; by default, the only one that has the name. A worker has only its own
+    #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    node: Option<String>,
+    /// Also delete a volume that a service uses, whose replicas then start without that data
+    #[arg(long)]
+    discard: bool,
 }
 
 /// Arguments of `volume prune`.
@@ -152,16 +158,17 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
 
 async fn remove(context: &mut Context, arguments: Rm) -> Result<()> {
     for_each_name(context, &arguments.volumes, async |context, name| {
-        let route = || Route::new(format!("/volumes/{}", percent_encode_path(name)));
-        // The removal reports any error.
-        let volume = context.engine.get::<Volume>(route()).await.unwrap_or_default();
-        context.engine.delete(route().with_flag("force", arguments.force)).await?;
-        if let Some(services) = volume.status.get(Volume::SERVICES) {
-            context.console.write_error_line(&format!(
-                "WARNING: volume {name} had the data of {services}, whose replicas will start on an empty \
-                 volume, or on the copy of another node if `drover volume ls --all-nodes` lists one"
-            ));
-        }
+        let with_flags =
+            |route: Route| route.with_flag("force", arguments.force).with_flag("discard", arguments.discard);
+        let encoded = percent_encode(name);
+        let response = if let Some(node) = &arguments.node {
+            let route = Route::new(format!("/drover/volumes/{encoded}/remove")).with("node", node);
+            context.engine.post_empty(with_flags(route)).await?
+        } else {
+            let route = Route::new(format!("/volumes/{encoded}")).with_flag("locate", true);
+            context.engine.delete(with_flags(route)).await?
+        };
+        volume_binding::print_warnings(context, &response);
         Ok(context.console.write_line(name)?)
     })
     .await

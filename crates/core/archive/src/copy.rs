@@ -10,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
+use nix::sys::stat::FileStat;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use crate::entry::{Entry, EntryKind, is_directory};
@@ -229,12 +230,22 @@ impl Root {
 
     /// Returns the size of all files at a path. Files with several hard links count once. Blocks.
     pub fn size_bytes(&self, path: &Path) -> Result<u64, Error> {
+        self.sum_files(path, |stat| u64::try_from(stat.st_size).unwrap_or(0))
+    }
+
+    /// Like [`Root::size_bytes`], but returns the space that the files occupy, which is less for sparse ones.
+    pub fn allocated_bytes(&self, path: &Path) -> Result<u64, Error> {
+        const BLOCK_BYTES: u64 = 512;
+        self.sum_files(path, |stat| u64::try_from(stat.st_blocks).unwrap_or(0) * BLOCK_BYTES)
+    }
+
+    fn sum_files(&self, path: &Path, measure: fn(&FileStat) -> u64) -> Result<u64, Error> {
         let (mut counted, mut bytes) = (HashSet::new(), 0);
         walk(&self.locate(path)?, path, true, &mut |visited| {
             let is_first =
                 visited.stat.st_nlink < 2 || counted.insert((visited.stat.st_dev, visited.stat.st_ino));
             if !is_directory(visited.stat) && is_first {
-                bytes += u64::try_from(visited.stat.st_size).unwrap_or(0);
+                bytes += measure(visited.stat);
             }
             Ok(())
         })?;

@@ -47,8 +47,41 @@ paths:
       summary: Remove a volume
       parameters:
         - {name: force, in: query, schema: {type: boolean}, description: Succeeds even if it does not exist.}
+        - {name: discard, in: query, schema: {type: boolean}, description: Also if a service uses it.}
+        - {name: locate, in: query, schema: {type: boolean}, description: 'On a manager, the same as `POST /drover/volumes/{name}/remove`.'}
       responses:
+        '200': {description: 'It was removed, with `locate`.', content: {application/json: {schema: {$ref: '#/components/schemas/VolumesRemoved'}}}}
         '204': {description: It was removed.}
+
+  /drover/volumes/{name}/remove:
+    post:
+      operationId: removeClusterVolume
+      summary: Remove a volume of any node, or discard its binding if that node is down or removed
+      x-drover-extension: true
+      parameters:
+        - {name: node, in: query, schema: {type: string}, description: 'The node; by default, the only one that has the volume.'}
+        - {name: force, in: query, schema: {type: boolean}, description: Succeeds even if it does not exist.}
+        - {name: discard, in: query, schema: {type: boolean}, description: Also if a service uses it.}
+      responses:
+        '200': {description: It was removed., content: {application/json: {schema: {$ref: '#/components/schemas/VolumesRemoved'}}}}
+
+  /drover/stacks/{name}/remove-volumes:
+    post:
+      operationId: removeStackVolumes
+      summary: Remove the volumes that a removed stack has created, on all nodes
+      x-drover-extension: true
+      responses:
+        '200': {description: The outcome for each copy., content: {application/json: {schema: {$ref: '#/components/schemas/VolumesRemoved'}}}}
+
+  /drover/volume-space:
+    get:
+      operationId: inspectVolumeSpace
+      summary: Get the free space for volumes on this node
+      x-drover-extension: true
+      parameters:
+        - {name: name, in: query, schema: {type: array, items: {type: string}}, description: The volumes to measure.}
+      responses:
+        '200': {description: The space., content: {application/json: {schema: {$ref: '#/components/schemas/VolumeSpace'}}}}
 
   /drover/volumes:
     get:
@@ -360,6 +393,23 @@ components:
       properties:
         ID: {type: string, description: Empty if the node could not store one.}
         Generation: {type: string, description: Changes whenever a container or an import may have written to the volume.}
+
+    VolumeSpace:
+      type: object
+      description: The disk space for the volumes of a node.
+      required: [UsedBytes]
+      properties:
+        FreeBytes: {type: integer, description: The space that a transfer may fill; absent if it is unknown.}
+        UsedBytes: {type: object, additionalProperties: {type: integer}, description: The space that each requested volume occupies.}
+
+    VolumesRemoved:
+      type: object
+      description: The response to a removal of volumes in the cluster.
+      required: [Removed, Warnings, Errors]
+      properties:
+        Removed: {type: array, items: {type: string}, description: The deleted copies of a stack.}
+        Warnings: {type: array, items: {type: string}, description: The copies whose files stay.}
+        Errors: {type: array, items: {type: string}, description: The copies of a stack whose removal has failed.}
 
     VolumeImported:
       type: object

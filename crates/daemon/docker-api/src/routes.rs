@@ -83,6 +83,7 @@ mod volume_archive;
 mod volume_binding;
 mod volume_choice;
 mod volume_move;
+mod volume_removal;
 mod volume_restore;
 mod volume_transfer;
 mod watch;
@@ -175,6 +176,7 @@ fn all() -> Routes {
         .merge(cluster_volumes::routes())
         .merge(volume_binding::routes())
         .merge(volume_move::routes())
+        .merge(volume_removal::routes())
         .merge(volume_restore::routes())
         .merge(host_paths::routes())
         .merge(stack_env::routes())

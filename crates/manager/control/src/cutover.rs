@@ -11,7 +11,7 @@ mod adoption;
 mod commands;
 mod former_copies;
 pub(crate) mod group;
-mod move_plan;
+pub(crate) mod move_plan;
 mod move_steps;
 mod record;
 mod restore_history;

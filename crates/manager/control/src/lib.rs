@@ -86,6 +86,7 @@ mod version_check;
 mod volume_bind;
 mod volume_nodes;
 mod volume_operation;
+mod volume_removal;
 mod volume_reservation;
 mod waiting_edit;
 
@@ -112,7 +113,7 @@ pub use kept_settings::{drops_project_paths, keep_project_data, keep_settings};
 pub use manual_scaling::scaled_replicas;
 pub use network::is_used;
 pub use node_drain::Quorum;
-pub use node_retirement::{Retirement, RetirementOptions};
+pub use node_retirement::{Retirement, RetirementOptions, RetirementSpace};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::{add_network_defaults, check_proxy_subnet};
 pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};
@@ -134,4 +135,5 @@ pub use volume_nodes::{
     CopyRemoval, CopyStatus, CopyTransfer, NodeVolumes, Transfer, TransferRound, VolumeContainer,
 };
 pub use volume_operation::{ClientState, OperationClient, Outcomes};
+pub use volume_removal::UsedVolume;
 pub use waiting_edit::waiting_edit_warning;

@@ -12,6 +12,7 @@ use safety::{VolumeCopy, VolumeCopyStatus, volume_copies, volume_release};
 use store::{Change, View};
 
 use crate::cutover::group::Group;
+use crate::cutover::move_plan::lack_of_room;
 use crate::{Control, Error, PlacedCopy, find, node, node_drain};
 
 /// The plan for a node, without the effects of its drain.
@@ -27,6 +28,16 @@ pub struct RetirementOptions {
     pub drain_mode: DrainMode,
     /// The node's volumes that standalone containers mount, each with the name of one of these. They cannot move.
     pub standalone_volumes: BTreeMap<String, String>,
+    pub space: RetirementSpace,
+}
+
+/// The disk space that nodes have told.
+#[derive(Debug, Clone, Default)]
+pub struct RetirementSpace {
+    /// The sizes of the node's volumes, by their names.
+    pub used_bytes: BTreeMap<String, u64>,
+    /// The free space of the other nodes.
+    pub free_bytes: BTreeMap<NodeId, u64>,
 }
 
 impl Control {
@@ -53,7 +64,7 @@ impl Control {
 
 fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -> Result<Retirement, Error> {
     let mut retirement = Retirement { node: node.id, plan: RetirementPlan::default(), view: view.clone() };
-    let copies = volume_copies(view);
+    let (copies, mut space) = (volume_copies(view), options.space.clone());
     for copy in copies.iter().filter(|copy| copy.node.id == node.id) {
         let (name, is_up) = (copy.name, node.status.state != NodeState::Down);
         if let Some(container) = options.standalone_volumes.get(name) {
@@ -64,7 +75,7 @@ fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -
                 retirement.plan.warnings.push(text);
             }
         } else if is_up && must_move(copy, &copies) {
-            retirement.add_move(name, now)?;
+            retirement.add_move(name, &mut space, now)?;
         } else if let Some(user) = only_copy_user(copy, &copies).filter(|_| is_up) {
             retirement.plan.losses.push(format!(
                 "only this node has volume {name}, and {user} would start without it elsewhere: before you change \
@@ -129,21 +140,28 @@ impl Retirement {
         Ok(self.view.apply(self.view.index() + 1, now, changes)?)
     }
 
-    /// Moves a volume with the other volumes of its replicas.
-    fn add_move(&mut self, name: &str, now: Timestamp) -> Result<(), Error> {
+    /// Moves a volume with the other volumes of its replicas, and deducts them from the free space of their new node.
+    fn add_move(&mut self, name: &str, space: &mut RetirementSpace, now: Timestamp) -> Result<(), Error> {
         let mut group = Group::of(&self.view, name, self.node);
         group.names.insert(name.to_owned());
         // An earlier move has taken them along, or one is lost or a host directory.
         if !group.names.iter().all(|name| self.source().has_volume(name)) {
             return Ok(());
         }
-        let refusals = group.refusals(&self.view, now);
+        let mut refusals = group.refusals(&self.view, now);
+        let needed_bytes: u64 = group.names.iter().filter_map(|name| space.used_bytes.get(name)).sum();
+        for (node, free_bytes) in &space.free_bytes {
+            if let Some(reason) = lack_of_room(&self.view, *node, needed_bytes, Some(*free_bytes)) {
+                refusals.entry(*node).or_insert(reason);
+            }
+        }
         let candidates = ranked_destinations(&self.view, self.source(), &group);
         let Some(target) = candidates.iter().find(|node| !refusals.contains_key(&node.id)) else {
             let reason = candidates.first().map_or(NO_DESTINATION, |node| &refusals[&node.id]);
             self.plan.losses.push(format!("volume {name} cannot move: {reason}"));
             return Ok(());
         };
+        space.free_bytes.entry(target.id).and_modify(|free_bytes| *free_bytes -= needed_bytes);
         let changes = move_changes(&self.view, &group.names, self.source(), target);
         self.plan.moves.push(VolumeMove {
             volume: name.to_owned(),
@@ -200,11 +218,15 @@ fn ranked_destinations<'a>(view: &'a View, source: &Node, group: &Group) -> Vec<
     // Without services, nothing says which volumes a replica needs together. Those of a stack then stay together.
     let stack = group.names.first().and_then(|name| source.volume(name)?.stack());
     let is_related = |volume: &&NodeVolume| group.replicas.is_empty() && volume.stack() == stack;
+    // A former copy follows its volume, so that one `volume revert` finds all copies of a restore.
+    let original = group.names.first().and_then(|name| model::parse_standby_name(name));
     let mut nodes: Vec<&Node> = view.nodes().map(|node| &**node).filter(accepts).collect();
     nodes.sort_by_cached_key(|node| {
         let volumes = || node.description.iter().flat_map(|description| description.volumes.local());
         let tasks = view.tasks_on_node(node.id).filter(|task| task.is_live()).count();
-        (node.has_disk_pressure(), Reverse(volumes().filter(is_related).count()), volumes().count(), tasks)
+        let has_original = original.is_some_and(|(name, _)| node.has_volume(name));
+        let related = volumes().filter(is_related).count();
+        (node.has_disk_pressure(), Reverse((has_original, related)), volumes().count(), tasks)
     });
     nodes
 }
@@ -261,7 +283,12 @@ mod tests {
     /// Returns a line for each part of the plan for the node `a`.
     fn describe(view: &View) -> String {
         let standalone_volumes = [("tool".to_owned(), "box".to_owned())].into();
-        let options = RetirementOptions { drain_mode: DrainMode::Graceful, standalone_volumes };
+        // Only the volumes `big` and `huge` have sizes, and only the nodes `small` and `tiny` are short of space.
+        let space = RetirementSpace {
+            used_bytes: [("big".to_owned(), 40), ("huge".to_owned(), 50)].into(),
+            free_bytes: [(notation::node("tiny").id, 20), (notation::node("small").id, 60)].into(),
+        };
+        let options = RetirementOptions { drain_mode: DrainMode::Graceful, standalone_volumes, space };
         let plan = plan(view, view.node(notation::node("a").id).unwrap(), &options, NOW).unwrap().plan;
         let moves =
             plan.moves.iter().map(|it| format!("{} {:?} to {}", it.volume, it.other_volumes, it.node));
@@ -311,6 +338,20 @@ mod tests {
             ),
             ("node a volume=old empty=new | node b", &["old [] to b"]),
             ("node a volume=old | node b down volume=old | node c", &["old [] to c"]),
+        ] {
+            assert_lines_start_with(&parse(cluster), expected);
+        }
+    }
+
+    #[test]
+    fn volumes_move_to_a_node_with_room_for_all_that_it_gets() {
+        for (cluster, expected) in [
+            ("node a volume=big | node tiny | node c empty=y empty=z", &["big [] to c"][..]),
+            ("node a volume=big | node tiny", &["loss: volume big cannot move: node tiny has room for 20B"]),
+            (
+                "node a volume=big volume=huge | node small",
+                &["big [] to small", "loss: volume huge cannot move: node small has room for 20B"],
+            ),
         ] {
             assert_lines_start_with(&parse(cluster), expected);
         }

@@ -1,5 +1,6 @@
 //! The calls to nodes with which a manager moves, restores and binds volumes.
 
+use engine_json::container::VolumeSpace;
 use model::{Adoption, NodeId, StandbyAction, TaskId, VolumeId};
 
 use crate::{CutoverProgress, Error};
@@ -14,6 +15,11 @@ pub trait NodeVolumes: Send + Sync {
 
     /// Returns the status of a node's copy of a volume, if it has one.
     async fn status(&self, node: NodeId, name: &str) -> Result<Option<CopyStatus>, Error>;
+
+    /// Returns the free space of a node, and the sizes of these volumes. Both are absent if the node does not tell.
+    async fn space(&self, _node: NodeId, _names: &[String]) -> VolumeSpace {
+        VolumeSpace::default()
+    }
 
     /// Returns the containers that mount a copy, including stopped ones. For a host directory, only its running writers.
     async fn containers(&self, node: NodeId, name: &str) -> Result<Vec<VolumeContainer>, Error>;

@@ -11,7 +11,7 @@ use control::{
     TransferRound, VolumeContainer,
 };
 use engine_json::Filters;
-use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeState};
+use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeSpace, VolumeState};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::Method;
@@ -26,6 +26,8 @@ use crate::{NodeClient, VolumeTransfer};
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which a move continues without the images for a volume.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The time after which the sizes of volumes count as unknown.
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A client for the volumes of all nodes. Its errors name the node.
@@ -91,10 +93,13 @@ impl VolumeClient {
         self.error(node, operation_kind(error), error)
     }
 
-    fn error(&self, node: NodeId, kind: ErrorKind, cause: impl ToString) -> Error {
+    fn node_name(&self, node: NodeId) -> String {
         let name = self.0.view().ok().and_then(|view| Some(view.node(node)?.name()));
-        let name = name.unwrap_or_else(|| node.to_string());
-        let (cause, subject) = (cause.to_string(), format!("node {name}"));
+        name.unwrap_or_else(|| node.to_string())
+    }
+
+    fn error(&self, node: NodeId, kind: ErrorKind, cause: impl ToString) -> Error {
+        let (cause, subject) = (cause.to_string(), format!("node {}", self.node_name(node)));
         Error::new(kind, if cause.starts_with(&subject) { cause } else { format!("{subject}: {cause}") })
     }
 }
@@ -111,6 +116,13 @@ impl NodeVolumes for VolumeClient {
             self.error(node, ErrorKind::Unavailable, cause)
         })?;
         Ok(Some(CopyStatus { id, generation, has_mount_options: !volume.options.is_empty() }))
+    }
+
+    async fn space(&self, node: NodeId, names: &[String]) -> VolumeSpace {
+        let query = Vec::from_iter(names.iter().map(|name| format!("name={}", encode(name)))).join("&");
+        let timeout = if names.is_empty() { READ_TIMEOUT } else { MEASURE_TIMEOUT };
+        // The transfer checks the space too.
+        self.0.get(node, &format!("/drover/volume-space?{query}"), timeout).await.unwrap_or_default()
     }
 
     async fn containers(&self, node: NodeId, name: &str) -> Result<Vec<VolumeContainer>, Error> {
@@ -162,9 +174,10 @@ impl NodeVolumes for VolumeClient {
             }
         };
         with_progress(call, CutoverStep::new(name, action), &sent, progress).await.map_err(|error| {
+            let (source, target) = (self.node_name(transfer.source), self.node_name(transfer.destination));
             Error::new(
                 operation_kind(&error),
-                format!("volume {name} was not copied, and stays on its node: {error}"),
+                format!("volume {name} was not copied to node {target}, and stays on node {source}: {error}"),
             )
         })
     }

@@ -3,6 +3,7 @@
 //! * [`risks`] returns the named risks of a spec, and [`notes`] its effects that are never refused.
 //! * [`check_risks`] accepts, refuses or records the risks of a write, and [`assess`] returns those of several writes.
 //! * [`bind`] chooses the copy that replicas use, and [`volume_release`] says what the removal of a node does to them.
+//! * [`volume_removal`] says which volumes services use, and which ones belong to a removed stack.
 //! * [`volume_copies`] lists the volumes of all nodes, and [`stack_record()`] the paths that a stack has written.
 //!
 //! It does no I/O: `control` proposes its changes. `scheduler` binds the replicas that it places.
@@ -16,6 +17,7 @@ mod volume_copy;
 mod volume_name;
 mod volume_options;
 pub mod volume_release;
+pub mod volume_removal;
 
 pub use error::Error;
 pub use risk::{

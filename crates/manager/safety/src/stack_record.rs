@@ -94,9 +94,9 @@ fn removed_services<'v>(
     }
     let ids = written.iter().filter(|(_, spec)| spec.is_none()).map(|(id, _)| *id);
     let specs = ids.filter_map(|id| view.service(id)).map(|service| &service.spec);
-    specs
-        .filter(|spec| !spec.mode.is_job() && (view.binds_replicas(spec) || !spec.routes().is_empty()))
-        .collect()
+    let has_data =
+        |spec: &ServiceSpec| view.binds_replicas(spec) || spec.mounts().any(|it| it.named_volume().is_some());
+    specs.filter(|spec| !spec.mode.is_job() && (has_data(spec) || !spec.routes().is_empty())).collect()
 }
 
 fn has_same_paths(a: &ServiceSpec, b: &ServiceSpec) -> bool {

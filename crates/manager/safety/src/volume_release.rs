@@ -117,11 +117,22 @@ pub fn cancel_moves(view: &View, node: NodeId) -> Vec<Change> {
 /// Returns the change that gives up the copies of a volume or host directory on removed nodes, or on one of them.
 /// There is none without such a copy.
 pub fn discard(view: &View, name: &str, only: Option<NodeId>) -> Result<Option<Change>, Error> {
+    release(view, name, |node| view.node(node).is_none() && only.is_none_or(|only| only == node))
+}
+
+/// Returns the change that gives up the bound copies of the selected nodes, if there are any.
+pub(crate) fn release(
+    view: &View,
+    name: &str,
+    is_selected: impl Fn(NodeId) -> bool,
+) -> Result<Option<Change>, Error> {
     let Some(stored) = view.volume_binding(name) else { return Ok(None) };
     let mut binding = (**stored).clone();
     for &node in stored.copies.keys() {
-        if view.node(node).is_none() && only.is_none_or(|only| only == node) {
+        if is_selected(node) {
             binding.release(node);
+            // What a move has left on other nodes may now be the only copy of the data.
+            binding.obsolete.clear();
         }
     }
     if binding == **stored {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use engine_json::Filters;
 use engine_json::container::{
-    Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned,
+    Volume as Json, VolumeBody, VolumeImported, VolumeSpace, VolumeState, VolumeUsage, VolumesPruned,
 };
 use tokio::sync::watch;
 use volume::{
@@ -35,7 +35,7 @@ pub struct VolumeService {
     volumes: Volumes,
     table: SharedTable,
     events: Events,
-    /// The volumes that existing services are bound to, with the names of these.
+    /// The volumes that existing services use, with the names of these.
     bound_volumes: watch::Sender<engine_json::Labels>,
     max_pause_ms: watch::Sender<BTreeMap<String, u32>>,
 }
@@ -100,7 +100,7 @@ impl VolumeService {
         run_blocking(move || Ok(service.describe_volume(service.ensure_volume(options)?))).await
     }
 
-    /// Sets the volumes that existing services are bound to, with the names of these. Pruning keeps them, since a service
+    /// Sets the volumes that existing services use, with the names of these. Pruning keeps them, since a service
     /// without replicas has no container that would.
     pub fn set_bound_volumes(&self, volumes: engine_json::Labels) {
         self.bound_volumes.send_replace(volumes);
@@ -152,6 +152,17 @@ impl VolumeService {
         let (volumes, name) = (self.volumes.clone(), name.to_owned());
         let volume::VolumeState { id, generation } = run_blocking(move || volumes.state(&name)).await?;
         Ok(VolumeState { id: id.map(|id| id.to_string()).unwrap_or_default(), generation })
+    }
+
+    /// Returns the free space, and the space that these volumes occupy. One that cannot be measured is left out.
+    pub async fn space(&self, names: Vec<String>) -> VolumeSpace {
+        let volumes = self.volumes.clone();
+        run_blocking(move || {
+            let measure = |name: String| volumes.allocated_bytes(&name).ok().map(|bytes| (name, bytes));
+            let used_bytes = names.into_iter().filter_map(measure).collect();
+            VolumeSpace { free_bytes: volumes.free_bytes(), used_bytes }
+        })
+        .await
     }
 
     /// Applies an action to the copy of a volume with this id.

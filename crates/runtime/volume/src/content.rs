@@ -45,6 +45,19 @@ impl Volumes {
         root.size_bytes(Path::new("/")).map_err(to_error)
     }
 
+    /// Returns the space that a volume's files occupy.
+    pub fn allocated_bytes(&self, name: &str) -> Result<u64, Error> {
+        let to_error = Error::content("measure", name);
+        let root = Root::open(&self.mount_point(name)?).map_err(&to_error)?;
+        root.allocated_bytes(Path::new("/")).map_err(to_error)
+    }
+
+    /// Returns the space that a transfer may fill, if the file system tells.
+    pub fn free_bytes(&self) -> Option<u64> {
+        let (bytes, _inodes) = disk_space::headroom(self.disk.root()).ok()?;
+        (bytes.total > 0).then_some(bytes.free)
+    }
+
     /// Fails if a volume does not exist, or its files have vanished.
     pub fn check_exportable(&self, name: &str) -> Result<(), Error> {
         let mut state = self.lock();

@@ -30,7 +30,7 @@ pub fn check(volume: &Volume, node: &str, host: &str, copies: &[VolumeCopy]) -> 
         ensure!(
             own.iter().any(is_used),
             "{problem}, where the copy may be outdated: scale its services to 0, remove that copy with \
-             `drover volume rm {name}` on {host}, and run {remedy}. To use that copy instead, run \
+             `drover volume rm --node {host} {name}`, and run {remedy}. To use that copy instead, run \
              `drover volume bind --force --from {current} {name} {host}`"
         );
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use client::{Context, Route, combine_failures};
+use client::{Context, Route, combine_failures, percent_encode};
+use engine_json::container::VolumesRemoved;
 use engine_json::{Node, Risk, SecretKind, Service, StackObjects, Task};
 
 use super::only_copies::may_be_only_copy;
@@ -28,6 +29,10 @@ pub struct Arguments {
     /// are removed, and the command waits for all tasks
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
+    /// Also delete the volumes that the stacks have created, on all nodes, once their tasks have ended. External volumes,
+    /// those of other services, and host directories stay
+    #[arg(short, long)]
+    volumes: bool,
     #[command(flatten)]
     pub(super) risks: RiskOptions,
 }
@@ -40,12 +45,15 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let risks = arguments.risks.check_removal(context, removed).await?;
     let keeps_only_copies = !arguments.risks.accept_risk.contains(&Risk::OwnedSecret);
-    let mut failures = Vec::new();
+    let (mut failures, mut emptied) = (Vec::new(), Vec::new());
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;
         let current_state = state::fetch(context, stack).await?;
         if current_state.is_empty() {
-            context.console.write_error_line(&format!("Nothing found in stack: {stack}"));
+            if !arguments.volumes {
+                context.console.write_error_line(&format!("Nothing found in stack: {stack}"));
+            }
+            emptied.push(stack);
             continue;
         }
         let failures_before = failures.len();
@@ -61,11 +69,36 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         remove_secrets_and_networks(context, &current_state, keeps_only_copies, &mut failures).await?;
         if failures.len() > failures_before {
             failures.push(format!("Failed to remove some resources from stack: {stack}"));
-        } else if arguments.detach != Some(true) {
+            continue;
+        }
+        if arguments.detach != Some(true) || arguments.volumes {
             wait_until_stopped(context, stack, &current_state.services.iter().collect::<Vec<_>>()).await?;
+        }
+        emptied.push(stack);
+    }
+    // Last, because one of the stacks may mount a volume of another.
+    if arguments.volumes {
+        for stack in emptied {
+            remove_volumes(context, stack, &mut failures).await?;
         }
     }
     combine_failures(&failures)
+}
+
+async fn remove_volumes(context: &mut Context, stack: &str, failures: &mut Vec<String>) -> Result<()> {
+    let route = Route::new(format!("/drover/stacks/{}/remove-volumes", percent_encode(stack)));
+    let result: VolumesRemoved = context.engine.post(route, &serde_json::json!({})).await?;
+    if result == VolumesRemoved::default() {
+        context.console.write_error_line(&format!("No volumes found in stack: {stack}"));
+    }
+    for copy in result.removed {
+        context.console.write_line(&format!("Removed volume {copy}"))?;
+    }
+    for warning in result.warnings {
+        context.console.write_error_line(&format!("warning: {warning}"));
+    }
+    failures.extend(result.errors.iter().map(|error| format!("Failed to remove volume {error}")));
+    Ok(())
 }
 
 /// Cancels the releases that could create services during the removal. If that fails, they end with the last service.

@@ -30,7 +30,7 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// The key of `status` with the existing services that are bound to the volume.
+    /// The key of `status` with the existing services that use the volume.
     pub const SERVICES: &str = "Services";
     /// The key of `status` with the service and slot, such as `db.1`, whose task has written to an anonymous volume.
     pub const REPLICA: &str = "Replica";
@@ -38,6 +38,14 @@ impl Volume {
     pub const TARGET: &str = "Target";
     /// The key of `status` with the time at which a retained volume is removed.
     pub const EXPIRES: &str = "Expires";
+
+    /// Returns the message that refuses the removal of a volume which these services use.
+    pub fn refusal(name: &str, services: &str) -> String {
+        format!(
+            "remove {name}: volume is in use by the service {services}; `drover volume rm --discard` deletes its data \
+             nevertheless"
+        )
+    }
 }
 
 /// The usage of a volume; -1 means unknown.

@@ -1,5 +1,7 @@
 //! The volumes of all nodes of a cluster; an extension to Docker's API.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The volume of a name on one node.
@@ -29,4 +31,27 @@ pub struct VolumeCopyList {
     pub volumes: Vec<VolumeCopy>,
     /// A warning for each name with copies that could be mistaken for each other.
     pub warnings: Vec<String>,
+}
+
+/// The response to a removal of volumes in the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumesRemoved {
+    /// The deleted copies of a stack, such as `shop_data on node w1`.
+    pub removed: Vec<String>,
+    /// The copies whose files stay, with the reasons.
+    pub warnings: Vec<String>,
+    /// The copies of a stack whose removal has failed, with the reasons.
+    pub errors: Vec<String>,
+}
+
+/// The disk space for the volumes of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeSpace {
+    /// The space that a transfer may fill; absent if the file system does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub free_bytes: Option<u64>,
+    /// The space that the requested volumes occupy, by their names.
+    pub used_bytes: BTreeMap<String, u64>,
 }

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use engine::{DiskUsageQuery, Error, ImportMode, ImportOptions, RemovalCondition, TransferPass};
-use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
+use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeSpace, VolumeState, VolumesPruned};
 use engine_json::{Filters, Labels};
 use model::{NodeId, VolumeId};
 
@@ -26,6 +26,9 @@ pub trait Volumes: Send + Sync + 'static {
 
     /// Returns the id and the generation of a volume.
     async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error>;
+
+    /// Returns the free space for volumes, and the space that these ones occupy.
+    async fn volume_space(&self, names: Vec<String>) -> VolumeSpace;
 
     /// Applies an action to the copy of a volume with this id.
     async fn change_standby_copy(
@@ -90,6 +93,10 @@ impl Volumes for engine::Engine {
 
     async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error> {
         self.volume_service().state(name).await
+    }
+
+    async fn volume_space(&self, names: Vec<String>) -> VolumeSpace {
+        self.volume_service().space(names).await
     }
 
     async fn change_standby_copy(

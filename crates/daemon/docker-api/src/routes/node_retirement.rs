@@ -1,7 +1,11 @@
 //! The routes that `node retire` needs beside those of moves, drains and nodes.
 
-use control::{Retirement, RetirementOptions, find};
+use control::{NodeVolumes as _, Retirement, RetirementOptions, RetirementSpace, find};
 use engine_json as json;
+use futures_util::future::join_all;
+use model::Node;
+use node_client::VolumeClient;
+use store::View;
 
 use super::route_table::Routes;
 use super::{drain_forecast, dry_run_pool, node_drain};
@@ -31,7 +35,8 @@ async fn plan(app: App, Name(id): Name, query: Query) -> RouteResult {
         .err()
         .map(|error| format!("the node to answer, or to be marked as down: {error}"));
     let (containers, standalone_volumes) = standalone.unwrap_or_default();
-    let options = RetirementOptions { drain_mode: node_drain::mode(&query), standalone_volumes };
+    let space = measure_space(&app, &current, node).await;
+    let options = RetirementOptions { drain_mode: node_drain::mode(&query), standalone_volumes, space };
     let Retirement { node, mut plan, view } = app.control()?.plan_retirement(&id, &options).await?;
     plan.waiting.extend(waiting);
     plan.warnings
@@ -49,6 +54,22 @@ async fn plan(app: App, Name(id): Name, query: Query) -> RouteResult {
     plan.losses.extend(effects.lost_replicas);
     plan.warnings.extend(effects.warnings);
     Ok(respond::ok(&plan))
+}
+
+/// Asks a node for the sizes of its volumes, and the others for their free space.
+async fn measure_space(app: &App, view: &View, source: &Node) -> RetirementSpace {
+    let volumes = source.description.iter().flat_map(|description| description.volumes.local());
+    let names: Vec<String> = volumes.map(|volume| volume.name.clone()).collect();
+    if names.is_empty() || !view.is_node_up(source.id) {
+        return RetirementSpace::default();
+    }
+    let nodes = VolumeClient(app.nodes.clone());
+    let others: Vec<model::NodeId> =
+        view.nodes().map(|node| node.id).filter(|id| *id != source.id && view.is_node_up(*id)).collect();
+    let calls: Vec<_> = others.iter().map(|id| nodes.space(*id, &[])).collect();
+    let (own, spaces) = tokio::join!(nodes.space(source.id, &names), join_all(calls));
+    let free_bytes = others.into_iter().zip(spaces).filter_map(|(id, space)| Some((id, space.free_bytes?)));
+    RetirementSpace { used_bytes: own.used_bytes, free_bytes: free_bytes.collect() }
 }
 
 async fn leave(app: App, Name(id): Name) -> RouteResult {

@@ -21,8 +21,8 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/volumes/create", create)
         .post(Permission::Administer, "/volumes/prune", prune)
         .get(Permission::Read(Content::Shared), "/volumes/{name}", inspect)
-        .delete(Permission::Administer, "/volumes/{name}", remove)
         // Extensions to Docker's API.
+        .get(Permission::Inspect, "/drover/volume-space", space)
         .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
         .post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
         .post(Permission::Administer, "/drover/volumes/{name}/adopt", adopt)
@@ -62,17 +62,19 @@ async fn create(app: App, Json(body): Json<VolumeBody>) -> RouteResult {
     Ok(respond::json(StatusCode::CREATED, &app.engine.create_volume(body).await?))
 }
 
-async fn remove(app: App, Name(name): Name, query: Query) -> RouteResult {
-    app.engine.remove_volume(&name, query.flag("force")).await?;
-    Ok(respond::no_content())
-}
-
 async fn prune(app: App, query: Query, Version(version): Version) -> RouteResult {
     let mut filters = query.filters(&["label", "label!", "all"])?;
     if filters.flag("all")?.is_none() && version < ApiVersion::new(1, 42) {
         filters.add("all", "true");
     }
+    if filters.flag("all")? == Some(true) {
+        super::volume_removal::check_users_are_known(&app)?;
+    }
     Ok(respond::ok(&app.engine.prune_volumes(filters).await?))
+}
+
+async fn space(app: App, query: Query) -> RouteResult {
+    Ok(respond::ok(&app.engine.volume_space(query.all("name").to_vec()).await))
 }
 
 async fn state(app: App, Name(name): Name) -> RouteResult {

@@ -171,3 +171,28 @@ async fn login_accepts_only_valid_credentials() {
     assert_eq!(refused, (401, "Get \"https://reg/v2/\": unauthorized".into()));
     assert_eq!(host.engine.calls()[0], "login ann at reg");
 }
+
+#[tokio::test]
+async fn volume_of_a_service_is_removed_only_if_it_is_discarded() {
+    let host = host();
+    let status = [(Volume::SERVICES.to_owned(), "db".to_owned())].into();
+    host.engine.has_volume(Volume { name: "rows".into(), status, ..Volume::default() });
+
+    let refused = host.delete("/volumes/rows?force=1").await.error();
+    let discarded = host.delete("/volumes/rows?discard=1").await;
+
+    assert_eq!(refused, (409, Volume::refusal("rows", "db")));
+    assert_eq!(discarded.status, 204);
+}
+
+#[tokio::test]
+async fn locked_manager_keeps_its_named_volumes() {
+    let host = Host::not_a_manager(LocalState::Locked);
+    host.engine.has_volume(Volume { name: "rows".into(), ..Volume::default() });
+
+    let pruned = host.send(Request::post("/v1.41/volumes/prune"), "").await;
+    let removed = host.delete("/volumes/rows").await;
+
+    assert_eq!((pruned.error().0, removed.error().0), (409, 409));
+    assert!(host.engine.calls().is_empty());
+}

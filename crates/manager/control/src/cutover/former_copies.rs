@@ -53,8 +53,20 @@ pub(super) fn find_id(view: &View, node: NodeId, copy: &str) -> Result<VolumeId,
     }
     let id_of = |name: &str| view.node(node)?.volume(name)?.id;
     // A node that was down during the restore has not renamed its copy.
-    let id = id_of(copy).or_else(|| id_of(name).filter(|id| standby_name(name, *id) == copy));
+    let id =
+        [copy, name].into_iter().filter_map(id_of).find(|id| name == copy || standby_name(name, *id) == copy);
     id.filter(|id| bound.is_none_or(|bound| bound.state.id() != Some(*id))).ok_or_else(absent)
+}
+
+/// Returns an id for the new copy of a volume that moves. A former copy has the start of its id in its name, by which
+/// its node finds it, so that start stays.
+pub(super) fn moved_id(copy: &str) -> VolumeId {
+    let random = random_id();
+    let Some((name, start)) = parse_standby_name(copy) else { return random };
+    // The lowest 64 bits affect only the digits that the name lacks: 36^13 is greater than 2^67.
+    let id = VolumeId::from_bits(start.bits().saturating_add(random.bits() >> 64));
+    debug_assert_eq!(standby_name(name, id), copy);
+    id
 }
 
 /// Returns a line for each copy with its present name, and then one with the commands that undo the restore.
@@ -94,6 +106,20 @@ mod tests {
     use testkit::notation::{id_bits, parse};
 
     use super::*;
+
+    #[test]
+    fn former_copy_is_found_after_a_move() {
+        let copy = standby_name("data", VolumeId::from_bits(id_bits("x")));
+        let mut view = parse(&format!("node a volume={copy}:y"));
+        let mut node = (**view.nodes().next().unwrap()).clone();
+        let (node_id, moved) = (node.id, moved_id(&copy));
+        assert!(find_id(&view, node_id, &copy).is_err(), "its node could not activate it");
+
+        node.description.as_mut().unwrap().volumes.volumes[0].id = Some(moved);
+        view.apply_unchecked(&store::Change::Put(node.into()));
+
+        assert_eq!(find_id(&view, node_id, &copy), Ok(moved));
+    }
 
     #[test]
     fn printed_command_finds_the_former_copy_whichever_name_it_has() {

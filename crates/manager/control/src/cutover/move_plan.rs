@@ -152,6 +152,19 @@ pub(super) fn commit(view: &View, attempt: &CutoverAttempt) -> Result<Vec<Change
     Ok(changes)
 }
 
+/// Returns the reason why a node cannot receive volumes of this size. Unknown free space is no reason.
+pub(crate) fn lack_of_room(
+    view: &View,
+    node: NodeId,
+    needed_bytes: u64,
+    free_bytes: Option<u64>,
+) -> Option<String> {
+    let size = |bytes: u64| format::size::decimal(i64::try_from(bytes).unwrap_or(i64::MAX));
+    let free_bytes = free_bytes.filter(|free_bytes| *free_bytes < needed_bytes)?;
+    let (node, free, needed) = (node_name(view, node), size(free_bytes), size(needed_bytes));
+    Some(format!("node {node} has room for {free}, and the move needs {needed}"))
+}
+
 pub(super) fn mount_options_error(name: &str) -> Error {
     refusal(format!(
         "volume {name} has mount options, so its files are on another file system: create it on the other node \

@@ -10,6 +10,7 @@ use safety::node_name;
 use store::View;
 use tokio::time::Instant;
 
+use super::former_copies::moved_id;
 use super::move_plan::{self, MovePlan, Users, lost_error};
 use super::record::{Records, changed_error};
 use super::{POLL_INTERVAL, check_containers, during_cutover, in_use_error, random_id, wait_until_stopped};
@@ -55,6 +56,7 @@ impl MoveSteps<'_> {
     async fn start(&self, view: &View, names: Vec<String>) -> Result<CutoverAttempt, Error> {
         let Transfer { source, target } = self.route;
         let mut replaced = Vec::new();
+        let needed_bytes = self.execution.nodes.space(source, &names).await.used_bytes.values().sum::<u64>();
         for name in names {
             let CopyStatus { id, generation, .. } = self.check_source(view, &name).await?;
             if let Some(leftover) = view.volume_binding(&name).and_then(|it| it.obsolete.get(&target)) {
@@ -68,7 +70,11 @@ impl MoveSteps<'_> {
             }
             replaced.push(ReplacedCopy { name, node: source, id, generation, was_bound: false });
         }
-        let new_ids = replaced.iter().map(|copy| (copy.name.clone(), random_id())).collect();
+        let free_bytes = self.execution.nodes.space(target, &[]).await.free_bytes;
+        if let Some(reason) = move_plan::lack_of_room(view, target, needed_bytes, free_bytes) {
+            return Err(refusal(reason));
+        }
+        let new_ids = replaced.iter().map(|copy| (copy.name.clone(), moved_id(&copy.name))).collect();
         let attempt = CutoverAttempt {
             id: random_id(),
             phase: AttemptPhase::Preparing,

@@ -255,7 +255,8 @@ impl<'a> Collector<'a> {
         keys.proxies.extend(ports.map(|port| ItemKey::Port(port.published, port.protocol)));
         keys.proxies.insert(ItemKey::Policy(service.id));
         keys.proxies.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
-        keys.has_node_settings |= self.after.view.binds_replicas(&service.spec);
+        keys.has_node_settings |= self.after.view.binds_replicas(&service.spec)
+            || service.spec.mounts().any(model::Mount::is_local_volume);
         for network in [self.before, self.after].into_iter().flat_map(|side| networks_of(&side.view, service))
         {
             keys.of_topic(Topic::Network(network)).insert(ItemKey::Service(network, service.id));

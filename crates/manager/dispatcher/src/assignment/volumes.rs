@@ -1,48 +1,14 @@
 //! The volumes that a node must not take for unused, and the limits of their pauses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use model::{Labels, Node, TaskId};
-use placeholder::VolumePattern;
+use model::{Labels, Node};
 use store::View;
 
 /// Returns the volumes of a node that existing services use or would use, with the names of these.
 pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
     let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
-    let mut users: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for volume in volumes {
-        let replicas = match view.volume_binding(&volume.name).map(|binding| binding.copies.get(&node.id)) {
-            // Replicas use another copy.
-            Some(None) => continue,
-            copy => copy.flatten().into_iter().flat_map(|copy| copy.replicas.keys()),
-        };
-        let exists = |name: &&str| {
-            view.service_by_name(name).is_some_and(|service| view.binds_replicas(&service.spec))
-        };
-        users.insert(&volume.name, replicas.map(String::as_str).filter(exists).collect());
-    }
-    // A service is among the replicas of a binding only after its first task, and never for a volume that was created
-    // with mount options. Without that volume, its tasks would create a local one.
-    let has_volumes = !users.is_empty();
-    for service in
-        view.services().take_while(|_| has_volumes).filter(|service| view.binds_replicas(&service.spec))
-    {
-        let spec = &service.spec;
-        let mounts = spec.mounts().filter(|mount| mount.is_local_volume());
-        for pattern in VolumePattern::all(service.id, spec, mounts, Some(node), TaskId::from_bits(0)) {
-            let matching: Vec<&mut BTreeSet<&str>> = match pattern.as_name() {
-                Some(name) => users.get_mut(name).into_iter().collect(),
-                None => {
-                    users.iter_mut().filter(|(name, _)| pattern.matches(name)).map(|(_, it)| it).collect()
-                }
-            };
-            for services in matching {
-                services.insert(&spec.name);
-            }
-        }
-    }
-    let used = users.into_iter().filter(|(_, services)| !services.is_empty());
-    used.map(|(volume, services)| (volume.to_owned(), Vec::from_iter(services).join(", "))).collect()
+    safety::volume_removal::volume_users(view, node.id, volumes.map(|volume| volume.name.as_str()))
 }
 
 /// Returns the `max_pause` of each volume of a node that has one.

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use docker_api::ApiError;
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes, Volumes};
 use engine::{Error, ImportMode, ImportOptions, RemovalCondition, TransferPass};
-use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
+use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeSpace, VolumeState, VolumesPruned};
 use engine_json::{Filters, Labels};
 use futures_util::{StreamExt, stream};
 use model::VolumeId;
@@ -54,6 +54,10 @@ impl Volumes for FakeEngine {
     async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error> {
         self.volume(name).await?;
         Ok(VolumeState { id: "0".repeat(25), generation: "7".into() })
+    }
+
+    async fn volume_space(&self, _names: Vec<String>) -> VolumeSpace {
+        VolumeSpace::default()
     }
 
     async fn change_standby_copy(
