@@ -10,6 +10,7 @@ mod backup_runs;
 pub mod backup_schedule;
 mod backup_volumes;
 mod disk_space;
+mod host_directories;
 mod postgres_faults;
 mod volume_access;
 mod volume_import;

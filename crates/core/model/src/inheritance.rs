@@ -7,7 +7,7 @@ use crate::{NodeId, Task, TaskId};
 pub struct Inheritance {
     /// Replaces the id of the task in the derivation of its host name. RabbitMQ and others name their data after that.
     pub hostname_id: Option<TaskId>,
-    /// The node that the task prefers, since it has the anonymous volumes of the replica.
+    /// The node that the task prefers, since it has files of the replica to which that is not bound.
     pub anonymous_node: Option<NodeId>,
 }
 

@@ -133,7 +133,9 @@ pub use extension::definitions::Definitions;
 pub use extension::dependency::{Condition, Dependency};
 pub use extension::error::LabelError;
 pub use extension::fencing::fencing_delay;
-pub use extension::host_directories::{HostDirectories, SINGLE_FILE, describe_binding, is_host_directory};
+pub use extension::host_directories::{
+    HostDirectories, SINGLE_FILE, describe_binding, is_host_directory, is_system_path,
+};
 pub use extension::host_ip::{HostIps, parse_host_ip};
 pub use extension::job_schedule::{JobSchedule, OverlapPolicy, ScheduleSettings};
 pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};

@@ -140,7 +140,7 @@ impl Mount {
 
     /// Returns `true` for the kinds of mounts that can bind a replica to a node.
     pub fn can_bind_replica(&self) -> bool {
-        self.is_local_volume() || matches!(self.kind, MountKind::Bind(_))
+        self.is_local_volume() || matches!(self.kind, MountKind::Bind(_)) || self.host_directory().is_some()
     }
 
     /// Returns the source of a project volume: the name of a project archive, or [`EMPTY_PROJECT_SOURCE`].

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::{ContainerSpec, Labels, Mount, MountKind};
+use crate::{ContainerSpec, Labels, Mount, MountKind, TaskVolume};
 
 /// The file with which a user declares a directory exclusive.
 pub const EXCLUSIVE_MARKER: &str = ".drover-exclusive";
@@ -206,6 +206,8 @@ pub struct MountReport {
     pub sqlite: Vec<String>,
     /// Set once the task has ended, if it has written no file of an exclusive directory and no database of SQLite.
     pub has_unchanged_databases: bool,
+    /// The host directories on a disk of the node in which the task has written files, by their paths and with their ids.
+    pub written_directories: Vec<TaskVolume>,
 }
 
 impl MountReport {

@@ -17,7 +17,7 @@ pub struct VolumeBinding {
     /// [`VolumeBindingId::of_name`], so that a name has one binding.
     pub id: VolumeBindingId,
     pub meta: Meta,
-    /// The name of the volume, with its placeholders expanded, or the path of a host directory, whose copies have no ids.
+    /// The name of the volume, with its placeholders expanded, or the path of a host directory.
     pub name: String,
     /// There are several if the replicas of a service have started on several nodes. Written by: `scheduler`, and by
     /// `control` on the request of a user.
@@ -36,6 +36,8 @@ pub struct VolumeBinding {
     pub databases: Vec<BoundDatabase>,
     /// Written by: `control`, with the cutover that makes the copy.
     pub adoption: Option<Adoption>,
+    /// Set for a host directory that binds replicas because one has written files there. Written by: `scheduler`.
+    pub is_written: bool,
     /// The latest restores and reverts, oldest first. Written by: `control`, with their cutovers.
     pub restores: Vec<PastRestore>,
 }
@@ -80,6 +82,7 @@ impl VolumeBinding {
             cutover: None,
             databases: Vec::new(),
             adoption: None,
+            is_written: false,
             restores: Vec::new(),
         }
     }
@@ -159,9 +162,9 @@ pub struct BoundCopy {
 
 impl BoundCopy {
     /// Returns `true` if the node had the volume, and now reports none or another one of this name. A standby copy is
-    /// not lost: the node activates it for the first task.
+    /// not lost: the node activates it for the first task. Nodes check a host directory when a task needs it.
     pub fn is_lost(&self, name: &str, node: &Node) -> bool {
-        let Some(id) = self.state.id() else { return false };
+        let Some(id) = self.state.id().filter(|_| !crate::is_host_directory(name)) else { return false };
         node.volume(name).is_none_or(|volume| volume.id.is_some_and(|reported| reported != id))
             && node.volume(&standby_name(name, id)).is_none_or(|standby| standby.id != Some(id))
     }
@@ -196,7 +199,7 @@ impl CopyState {
     }
 }
 
-/// A bound volume of a task.
+/// A bound volume or host directory of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskVolume {
     pub name: String,

@@ -1,12 +1,37 @@
 //! The rules that keep replicas with their data: which mounts bind them, and how many copies and servers these have.
 
-use model::{AnonymousVolumes, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name};
+use model::{AnonymousVolumes, BoundCopy, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name};
 
 use crate::View;
 
 impl View {
     /// Returns the host directories that bind the tasks of a service that have these mounts.
     pub fn bound_directories(&self, spec: &ServiceSpec, mounts: &[Mount]) -> Vec<String> {
+        let mut paths = self.saved_directories(spec, mounts);
+        for path in mounts.iter().filter_map(Mount::host_directory) {
+            if self.shares_written_directory(spec, path) && !paths.iter().any(|saved| saved == path) {
+                paths.push(path.to_owned());
+            }
+        }
+        paths
+    }
+
+    /// Returns `true` if a service needs the files that a replica has written to a host directory: it is that service, one of
+    /// its stack, or the successor of a removed one. Other services use the path for files of their own.
+    fn shares_written_directory(&self, spec: &ServiceSpec, path: &str) -> bool {
+        let Some(binding) = self.volume_binding(path).filter(|it| it.is_written) else { return false };
+        let stack = spec.labels.get(model::STACK_LABEL);
+        let is_related = |user: &ServiceSpec| {
+            user.name == spec.name || stack.is_some() && user.labels.get(model::STACK_LABEL) == stack
+        };
+        let names = binding.copies.values().flat_map(|copy| copy.replicas.keys());
+        let mut users = names.filter_map(|name| self.service_by_name(name)).peekable();
+        self.may_bind_host_path(spec) && (users.peek().is_none() || users.any(|user| is_related(&user.spec)))
+    }
+
+    /// Returns those of the bound directories that the service lists or that have a database. Backups save them, and risks
+    /// protect them. Any other may hold terabytes or a cache.
+    pub fn saved_directories(&self, spec: &ServiceSpec, mounts: &[Mount]) -> Vec<String> {
         let extensions = spec.labels.extensions();
         let binds_several_replicas = spec.keeps_one_copy() && !extensions.accepts(Risk::SplitDirectory);
         let mut paths = if binds_several_replicas {
@@ -25,10 +50,10 @@ impl View {
         paths
     }
 
-    /// Returns `true` if a service is bound to a host path once a node finds a database there, also without a label.
+    /// Returns `true` if a service is bound to a host path once a node finds a database or written files there, also without a label.
     pub fn may_bind_host_path(&self, spec: &ServiceSpec) -> bool {
         let extensions = spec.labels.extensions();
-        spec.mounts().any(|mount| mount.host_path().is_some())
+        spec.mounts().any(|mount| mount.host_directory().is_some())
             && spec.mode.has_slots()
             && !extensions.has_volumes_per_node
             && !extensions.accepts(Risk::SplitDirectory)
@@ -78,6 +103,15 @@ impl View {
     pub fn is_bound_to_directory(&self, spec: &ServiceSpec, path: &str) -> bool {
         let directories = self.bound_directories(spec, &spec.task.container.mounts);
         self.binds_replicas(spec) && directories.iter().any(|bound| bound == path)
+    }
+
+    /// Returns `true` for a copy of a host directory that is in use, and is a saved directory of one of its services.
+    pub fn is_directory_saved(&self, path: &str, copy: &BoundCopy) -> bool {
+        let is_saved = |spec: &ServiceSpec| {
+            self.saved_directories(spec, &spec.task.container.mounts).iter().any(|saved| saved == path)
+        };
+        let mut services = copy.replicas.keys().filter_map(|name| self.service_by_name(name));
+        self.is_directory_in_use(path, copy) && services.any(|service| is_saved(&service.spec))
     }
 
     /// Returns `true` if no other task of its slot may run beside this one.

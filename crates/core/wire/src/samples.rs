@@ -230,6 +230,10 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                         has_unchanged_databases: true,
                         empty: vec!["/cache".into()],
                         local_databases: vec!["/srv".into()],
+                        written_directories: vec![model::TaskVolume {
+                            name: "/srv".into(),
+                            id: Some(model::VolumeId::from_bits(7)),
+                        }],
                     }
                     .into()
                 }),

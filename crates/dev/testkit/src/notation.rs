@@ -480,6 +480,7 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             read_only: kind == "volume-ro",
             consistency: String::new(),
         }),
+        "volume-bind" => task.container.mounts.push(volume::bind_volume(value)),
         "project" => task.container.mounts.push(project_mount(value)),
         "image" => task.container.image = value.into(),
         "log" => task.log_driver = Some(LogDriver { name: value.into(), options: Labels::new() }),

@@ -245,6 +245,7 @@ fn describe_detail(detail: &ErrorDetail) -> Option<String> {
         ErrorDetail::ImageUnauthorized
         | ErrorDetail::NotExecutable
         | ErrorDetail::MissingBindSource { .. }
+        | ErrorDetail::MissingDirectoryData { .. }
         | ErrorDetail::SubnetExhausted { .. } => return None,
     };
     Some(text.to_owned())
@@ -285,6 +286,7 @@ pub(crate) fn detail_advice(detail: &ErrorDetail, node: &str) -> Option<String> 
         ErrorDetail::LogCollectorUnreachable => {
             format!("start the collector and let {node} reach it, or correct its address with --log-opt")
         }
+        ErrorDetail::MissingDirectoryData { path } => format!("mount the disk that has {path}"),
         ErrorDetail::SubnetExhausted { network } => format!(
             "scale down a service on {network}, or replace the network: create an overlay with a larger --subnet and the \
              same options, give it to all these services with --network-add, then use --network-rm {network}"

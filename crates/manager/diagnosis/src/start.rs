@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine_json::Finding;
-use model::{NodeState, Task, TaskState, Timestamp};
+use model::{ErrorDetail, NodeState, Task, TaskState, Timestamp};
 use orchestrator::DelayedStart;
 use problem::{Detected, Kind, Remedy};
 
@@ -20,6 +20,7 @@ const DEPENDENCY_HELP: &str =
 
 pub(crate) fn examine(replicas: &Replicas<'_>, now: Timestamp, found: &mut Conditions) {
     found.add(stalled(replicas, now));
+    found.add(without_directory(replicas, now));
     found.note(|| {
         let starts = orchestrator::delayed_starts(replicas.view, replicas.service.id);
         let blockers = waiting_reason(replicas.view, replicas.service, now);
@@ -109,11 +110,36 @@ fn start_reason(
     }
 }
 
+fn missing_directory(task: &Task) -> Option<&str> {
+    let Some(ErrorDetail::MissingDirectoryData { path }) = task.status.err.detail() else { return None };
+    Some(path)
+}
+
+/// Returns the problem of tasks that wait because their node does not find the data of a bound host directory.
+fn without_directory(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
+    let tasks: Vec<&Task> = replicas.live().filter(|task| missing_directory(task).is_some()).collect();
+    let first = tasks.first()?;
+    let (path, node) = (missing_directory(first)?, replicas.node(first)?);
+    let name = node.name();
+    let cause = format!("directory {path} on {name} lacks the data that the replica had there");
+    let mut text =
+        format!("mount its disk on {name}, or put its files back; the replica then starts by itself");
+    if let Some(advice) = crate::backup::restore_advice(replicas.view, path, node.id, now) {
+        text += &format!(". If they are lost, {advice}");
+    }
+    text += &format!(". `volume bind --force` to {name} accepts the directory as it is");
+    let mut remedy = Remedy::advice(text);
+    remedy.risk = Some("binding the directory by force would start the replica without its data".to_owned());
+    let problem = replicas.problem(Kind::VolumeUnavailable, replicas.severity(&tasks), cause, remedy);
+    Some(problem.evidence([replicas.affected(&tasks)]))
+}
+
 /// Returns the problem of tasks that do not advance on their nodes. Once they are started, their health check decides.
 fn stalled(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     let is_stalled = |task: &&Task| {
         (TaskState::Assigned..task.desired_state.min(TaskState::Starting)).contains(&task.status.state)
             && now.duration_since(task.meta.updated_at) >= STEP_TIMEOUT
+            && missing_directory(task).is_none()
     };
     let tasks: Vec<&Task> = replicas.live().filter(is_stalled).collect();
     let first = tasks.first()?;

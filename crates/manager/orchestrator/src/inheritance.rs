@@ -23,6 +23,13 @@ pub(crate) fn of_next_task(
     if spec.may_lose_anonymous_data() {
         inheritance.anonymous_node = predecessor.and_then(anonymous_node);
     }
+    // The running task may write its first file to a host directory after its successor has been placed.
+    if spec.replicas() == Some(1)
+        && view.may_bind_host_path(spec)
+        && spec.mounts().any(|mount| mount.writable_host_directory().is_some())
+    {
+        inheritance.anonymous_node = inheritance.anonymous_node.or(running.and_then(|task| task.node));
+    }
     let kept = predecessor.and_then(Task::kept_hostname_id);
     if view.binds_replicas(spec) {
         let known = kept.or_else(|| scheduler::bound_hostname_id(view, service, slot));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{BoundCopy, CopyState, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent};
+use model::{BoundCopy, CopyState, ErrorDetail, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent};
 use store::{Change, View};
 
 use crate::Error;
@@ -39,7 +39,7 @@ pub fn bind(
     let source = find_bound(view, &binding, from, target)?;
     let is_lost = binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target));
     if source == Some(target.id) && !is_lost {
-        return Ok((Vec::new(), Vec::new()));
+        return accept_directory(view, binding, target, force);
     }
     source.map_or(Ok(()), |source| check_unused(view, name, source))?;
     let losses = losses(view, &binding, source, target);
@@ -57,6 +57,36 @@ pub fn bind(
     // This cancels moves, whose leftovers may now be the only copies of their data.
     binding.obsolete.clear();
     Ok((vec![Change::Put(binding.into())], warnings))
+}
+
+/// Lets the tasks that wait for the data of a host directory start with what its node has there now.
+fn accept_directory(
+    view: &View,
+    mut binding: VolumeBinding,
+    node: &Node,
+    force: bool,
+) -> Result<(Vec<Change>, Vec<String>), Error> {
+    let path = binding.name.clone();
+    let mut changes = Vec::new();
+    for task in tasks_using(view, &path, node.id).filter(|task| waits_for_directory(task, &path)) {
+        let mut task = Task::clone(task);
+        task.volumes.iter_mut().filter(|volume| volume.name == path).for_each(|volume| volume.id = None);
+        changes.push(Change::Put(task.into()));
+    }
+    if changes.is_empty() {
+        return Ok((Vec::new(), Vec::new()));
+    }
+    let loss = format!("the data is left behind that directory {path} on node {} no longer has", node.name());
+    if !force {
+        return Err(Error::Refused(format!("binding directory {path} again needs --force: {loss}")));
+    }
+    binding.rebind(node.id, node.id, CopyState::Created(None));
+    changes.push(Change::Put(binding.into()));
+    Ok((changes, vec![loss]))
+}
+
+fn waits_for_directory(task: &Task, name: &str) -> bool {
+    matches!(task.status.err.detail(), Some(ErrorDetail::MissingDirectoryData { path }) if path == name)
 }
 
 /// Returns the node of the bound copy whose replicas are meant, if there is one.

@@ -1,6 +1,7 @@
 //! One pass over the pending tasks.
 
 mod anonymous_volumes;
+mod written_directories;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -244,6 +245,7 @@ impl<'a> Pass<'a> {
         if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut unassigned) {
             unassigned.extend(self.assign(&tolerant, spec, replacements));
         }
+        self.assign_without_written_directories(&group, spec, &mut unassigned);
         if !unassigned.is_empty() {
             self.unassigned.push((group, unassigned));
         }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use engine_json::{PathKind, PathStatus, PathStorage};
 use volume::VolumeId;
 
-use crate::Error;
 use crate::engine::{Engine, run_blocking};
+use crate::{ContainerId, Error};
 
 /// That of a million files.
 const GIT_INDEX_BYTES_MAX: u64 = 200_000_000;
@@ -46,6 +46,19 @@ impl Engine {
         let progress =
             move |_bytes: u64| waiting.upgrade().map(drop).ok_or(io::Error::from(ErrorKind::Interrupted));
         Ok(run_blocking(move || volumes.adopt(&name, id, &stack, &source, &progress)).await?)
+    }
+
+    /// Returns the id of a host directory in which files were written since the creation of a container.
+    pub async fn written_directory_id(&self, container: &ContainerId, path: &str) -> Option<VolumeId> {
+        let since = self.entry(container).ok()?.record().created.into();
+        let path = self.docker_directory().source(Path::new(path));
+        run_blocking(move || volume::host_directory::id_if_written(&path, since)).await
+    }
+
+    /// Returns `true` if a host directory has the data of the one with this id.
+    pub async fn has_directory(&self, path: &str, id: VolumeId) -> bool {
+        let path = self.docker_directory().source(Path::new(path));
+        run_blocking(move || volume::host_directory::has_data_of(&path, id)).await
     }
 
     /// Returns the status of each path.

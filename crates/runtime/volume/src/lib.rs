@@ -22,6 +22,7 @@ mod disk;
 mod error;
 mod fingerprint;
 mod first_owner;
+pub mod host_directory;
 mod host_path;
 mod identity;
 mod image_files;

@@ -1,6 +1,7 @@
 //! Runs one task by moving its observed state towards the desired state, step by step.
 
 mod crash;
+mod mounts;
 mod restart;
 
 use std::sync::Arc;
@@ -225,6 +226,7 @@ impl Runner {
         let mut assignments = self.assignments.clone();
         let admitted = async {
             loop {
+                self.wait_for_directories().await;
                 let permit = self.permits.clone().acquire_owned().await.ok();
                 let reason = match self.admit(step).await? {
                     Admission::Granted(volume_permit) => return Ok([permit, volume_permit]),
@@ -302,16 +304,6 @@ impl Runner {
         self.report_with_detail(TaskState::Rejected, "preparing", &error.message, error.detail.clone());
     }
 
-    /// After a failure, the task keeps its anonymous volumes, which the next one moves.
-    async fn move_to_slot_volume(&self) {
-        let assignment = self.assignments.borrow().clone();
-        if self.status.mounts.is_some()
-            && let Err(error) = self.runtime.move_to_slot_volume(&assignment).await
-        {
-            tracing::warn!(task = %assignment.task.id, %error, "failed to move anonymous volumes into the slot volume");
-        }
-    }
-
     async fn wait_for_exit(&mut self) {
         self.move_to_slot_volume().await;
         let assignment = self.assignments.borrow().clone();
@@ -321,6 +313,7 @@ impl Runner {
             *self.unresponsive_since.get_or_insert_with(Instant::now)
                 + unresponsive::stop_delay(&assignment.task)
         });
+        let reported = self.status.mounts.clone();
         let exit = tokio::select! {
             exit = runtime.wait(task) => exit,
             () = sleep_until(unhealthy_at) => return self.report_check(Some(CheckFailure::Unhealthy)),
@@ -332,6 +325,10 @@ impl Runner {
             }
             mounts = runtime.wait_for_mount_report(task, self.status.mounts.clone()) => {
                 self.status.mounts = mounts.map(Arc::new);
+                return self.send_status();
+            }
+            written = runtime.wait_for_written_directories(&assignment, reported.as_deref()) => {
+                self.add_written_directories(written);
                 return self.send_status();
             }
             listeners = wait_for_listener(&*runtime, &assignment, self.status.listeners.clone()) => {
@@ -477,17 +474,6 @@ impl Runner {
             state == TaskState::Complete && (task.desired_state == state || task.run.is_some());
         if state.is_unrequested_end() && !is_completed_job {
             self.runtime.record_failure(&task).await;
-        }
-    }
-
-    /// Releases what an ended container holds, and adds to the status whether it has written to its databases.
-    async fn release(&mut self) {
-        let task = self.assignments.borrow().task.id;
-        self.runtime.release(task).await;
-        if let Some((mounts, since)) = self.status.mounts.as_mut().zip(self.starting_at)
-            && self.runtime.has_unchanged_databases(task, since).await
-        {
-            Arc::make_mut(mounts).has_unchanged_databases = true;
         }
     }
 

@@ -104,6 +104,29 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::pending().await
     }
 
+    /// Returns the host directories in which a task has written files, and which its last report lacks.
+    async fn newly_written_directories(
+        &self,
+        _assignment: &TaskAssignment,
+        _last: Option<&MountReport>,
+    ) -> Vec<model::TaskVolume> {
+        Vec::new()
+    }
+
+    /// Waits until there are such directories.
+    async fn wait_for_written_directories(
+        &self,
+        _assignment: &TaskAssignment,
+        _last: Option<&MountReport>,
+    ) -> Vec<model::TaskVolume> {
+        std::future::pending().await
+    }
+
+    /// Returns a bound host directory of a task whose data is not at its path, as while its disk is not mounted.
+    async fn missing_directory(&self, _assignment: &TaskAssignment) -> Option<String> {
+        None
+    }
+
     /// Returns `true` if the container of a task mounts databases, and certainly none of their files was written since a time.
     async fn has_unchanged_databases(&self, _task: TaskId, _since: Timestamp) -> bool {
         false

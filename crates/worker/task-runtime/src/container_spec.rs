@@ -260,7 +260,8 @@ fn resources(requirements: model::Resources) -> Resources {
 
 /// Returns the ids of the copies that a task is bound to, by name.
 pub fn volume_ids(assignment: &TaskAssignment) -> BTreeMap<String, VolumeId> {
-    assignment.task.volumes.iter().filter_map(|volume| Some((volume.name.clone(), volume.id?))).collect()
+    let volumes = assignment.task.volumes.iter().filter(|volume| !model::is_host_directory(&volume.name));
+    volumes.filter_map(|volume| Some((volume.name.clone(), volume.id?))).collect()
 }
 
 fn mounts(assignment: &TaskAssignment) -> Result<Vec<Mount>, container_config::Error> {

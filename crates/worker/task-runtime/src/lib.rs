@@ -20,6 +20,7 @@ mod evidence;
 mod expansion;
 mod grace_period;
 pub mod host;
+mod host_directories;
 pub mod image_gc;
 mod ingress_table;
 mod inspect;
@@ -292,11 +293,31 @@ impl agent::Runtime for Runtime {
     }
 
     async fn mount_report(&self, task: TaskId) -> Option<MountReport> {
-        mounts::report(&self.engine.data_mounts(&container_id(task)).await, &[])
+        mounts::report(&self.engine.data_mounts(&container_id(task)).await, &[], None)
     }
 
     async fn wait_for_mount_report(&self, id: TaskId, last: Option<Arc<MountReport>>) -> Option<MountReport> {
         mounts::wait_for_change(&self.engine, id, last.as_deref()).await
+    }
+
+    async fn newly_written_directories(
+        &self,
+        task: &TaskAssignment,
+        last: Option<&MountReport>,
+    ) -> Vec<model::TaskVolume> {
+        host_directories::newly_written(&self.engine, task, last).await
+    }
+
+    async fn wait_for_written_directories(
+        &self,
+        task: &TaskAssignment,
+        last: Option<&MountReport>,
+    ) -> Vec<model::TaskVolume> {
+        host_directories::wait_until_written(&self.engine, task, last).await
+    }
+
+    async fn missing_directory(&self, assignment: &TaskAssignment) -> Option<String> {
+        host_directories::first_missing(&self.engine, assignment).await
     }
 
     async fn has_unchanged_databases(&self, task: TaskId, since: model::Timestamp) -> bool {

@@ -14,13 +14,13 @@ use crate::{TASK_LABEL, container_id};
 /// The pauses between two looks at the files: a database creates its files soon after its start.
 const POLL_BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(5) };
 /// The pause after a search for written files, as a multiple of its duration: an image may put many files into a volume.
-const SCAN_PAUSE_FACTOR: u32 = 200;
-const SCAN_PAUSE_MAX: Duration = Duration::from_secs(300);
+pub const SCAN_PAUSE_FACTOR: u32 = 200;
+pub const SCAN_PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Bounds each list of a report, which managers store in the task. An image may have any number of volumes.
-const TARGETS_MAX: usize = 16;
+pub const TARGETS_MAX: usize = 16;
 
 /// Returns the report on these mounts, or `None` if it would be empty.
-pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
+pub fn report(mounts: &[DataMount], written: &[String], last: Option<&MountReport>) -> Option<MountReport> {
     let targets = |is_listed: &dyn Fn(&&DataMount) -> bool| {
         mounts.iter().filter(is_listed).take(TARGETS_MAX).map(|mount| mount.target.clone()).collect()
     };
@@ -33,6 +33,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         populated: targets(&|mount| mount.is_populated && written.contains(&mount.target)),
         sqlite: targets(&|mount| !mount.sqlite_files.is_empty()),
         has_unchanged_databases: false,
+        written_directories: last.map(|last| last.written_directories.clone()).unwrap_or_default(),
     };
     (report != MountReport::default()).then_some(report)
 }
@@ -60,7 +61,7 @@ pub async fn wait_for_change(
             }
             next_scan = now + (now.elapsed() * SCAN_PAUSE_FACTOR).min(SCAN_PAUSE_MAX);
         }
-        let report = report(&mounts, &written);
+        let report = report(&mounts, &written, last);
         if report.as_ref() != last {
             return report;
         }

@@ -43,6 +43,46 @@ impl HostDirectories {
     }
 }
 
+/// Host paths below these directories are interfaces of the system or its logs, and no data of an application.
+const SYSTEM_DIRECTORIES: [&str; 10] = [
+    "/dev",
+    "/proc",
+    "/sys",
+    "/run",
+    "/var/run",
+    "/var/log",
+    "/var/lib/docker",
+    "/tmp",
+    "/etc/localtime",
+    "/etc/timezone",
+];
+/// Monitoring agents mount these as a whole. Applications keep data below them, as in `/etc/letsencrypt`.
+const SYSTEM_ROOTS: [&str; 5] = ["/", "/etc", "/usr", "/var", "/var/lib"];
+
+/// Returns `true` if a host path belongs to the system, so that it has no data of an application.
+pub fn is_system_path(path: &str) -> bool {
+    path.ends_with(".sock")
+        || SYSTEM_DIRECTORIES.iter().any(|directory| Path::new(path).starts_with(directory))
+        || SYSTEM_ROOTS.iter().any(|root| Path::new(path) == Path::new(root))
+}
+
+impl Mount {
+    /// Returns the host path of a bind mount, or of a volume with the option `o=bind`.
+    pub fn host_directory(&self) -> Option<&str> {
+        let mut flags = self.driver_option("o").unwrap_or_default().split(',');
+        let path = match flags.any(|flag| matches!(flag, "bind" | "rbind")) {
+            true => self.driver_option("device")?.trim_end_matches('/'),
+            false => self.host_path()?,
+        };
+        (is_host_directory(path) && !path.contains("{{")).then_some(path)
+    }
+
+    /// Returns that path if a replica is bound to it once it has written files there.
+    pub fn writable_host_directory(&self) -> Option<&str> {
+        self.host_directory().filter(|path| !self.read_only && !is_system_path(path))
+    }
+}
+
 /// The name under which a backup holds a bound host path that is a single file.
 pub const SINGLE_FILE: &str = "file";
 

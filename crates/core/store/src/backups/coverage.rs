@@ -97,7 +97,7 @@ impl View {
             return copy.state.id();
         }
         let subject = BackupSubject::Volume { name: name.to_owned(), node };
-        self.is_directory_in_use(name, copy)
+        self.is_directory_saved(name, copy)
             .then(|| VolumeId::from_bits(BackupRecordId::of_subject(&subject).bits()))
     }
 }

@@ -7,10 +7,6 @@ use model::{Mount, MountKind, NodeId, ServiceSpec, VolumeContent};
 
 use crate::View;
 
-/// Host paths below these directories are interfaces of the system, and no data.
-const SYSTEM_DIRECTORIES: [&str; 8] =
-    ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp", "/etc/localtime", "/etc/timezone"];
-
 /// A volume or a mount that is not saved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Uncovered {
@@ -31,10 +27,8 @@ impl Uncovered {
         };
         let policy = &service.spec.labels.extensions().backup;
         let own = policy.by_volume.get(&self.name).and_then(|it| it.options.is_enabled);
-        let is_system_path = self.name.ends_with(".sock")
-            || SYSTEM_DIRECTORIES.iter().any(|directory| Path::new(&self.name).starts_with(directory));
         self.reason != UncoveredReason::Anonymous
-            && !is_system_path
+            && !model::is_system_path(&self.name)
             && own.or(policy.all.options.is_enabled) != Some(false)
     }
 }
@@ -47,7 +41,7 @@ pub enum UncoveredReason {
     Disabled,
     #[display("its node has not reported it yet")]
     NotCreated,
-    #[display("a host path to which no replica is bound")]
+    #[display("a host path that has no database, and is not listed in `drover.host_directories`")]
     BindMount,
     #[display("an anonymous volume, to which no replica is bound")]
     Anonymous,
@@ -132,7 +126,7 @@ fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, Uncovere
 
 /// Returns `true` if a mount is in a host directory that backups save, or will once a task has used it.
 fn is_in_saved_directory(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
-    let directories = view.bound_directories(spec, std::slice::from_ref(mount));
+    let directories = view.saved_directories(spec, std::slice::from_ref(mount));
     view.binds_replicas(spec)
         && directories.iter().any(|directory| Path::new(&mount.source).starts_with(directory))
 }

@@ -24,6 +24,9 @@ pub(super) fn encode(detail: &ErrorDetail) -> pb::ErrorDetail {
             pb::ErrorDetail { name: path, is_target_file, ..of(Kind::MissingBindSource) }
         }
         ErrorDetail::LogCollectorUnreachable => of(Kind::LogCollectorUnreachable),
+        ErrorDetail::MissingDirectoryData { path } => {
+            pb::ErrorDetail { name: path, ..of(Kind::MissingDirectoryData) }
+        }
         ErrorDetail::SubnetExhausted { network } => {
             pb::ErrorDetail { name: network, ..of(Kind::SubnetExhausted) }
         }
@@ -46,6 +49,7 @@ pub(super) fn decode(detail: pb::ErrorDetail) -> Option<ErrorDetail> {
         Kind::OtherArchitecture => ErrorDetail::OtherArchitecture { program: name, node: node_architecture },
         Kind::MissingBindSource => ErrorDetail::MissingBindSource { path: name, is_target_file },
         Kind::LogCollectorUnreachable => ErrorDetail::LogCollectorUnreachable,
+        Kind::MissingDirectoryData => ErrorDetail::MissingDirectoryData { path: name },
         Kind::SubnetExhausted => ErrorDetail::SubnetExhausted { network: name },
     })
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    CheckFailure, EndCause, ExpectedPorts, Inheritance, Listeners, NodeFailures, PortSet, RunNumber,
-    SpecVersion, StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
+    CheckFailure, EndCause, ExpectedPorts, Inheritance, Listeners, MountReport, NodeFailures, PortSet,
+    RunNumber, SpecVersion, StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
 use super::error_detail;
@@ -13,20 +13,14 @@ use crate::{Error, pb};
 
 messages! {
     Inheritance { hostname_id, anonymous_node }
+    MountReport {
+        exclusive, anonymous, written, local_databases, empty, populated, sqlite, has_unchanged_databases,
+        written_directories,
+    }
     NodeFailures { node, count, last_at }
     TaskAddress { network, address }
 }
 
-same!(MountReport {
-    exclusive,
-    anonymous,
-    written,
-    local_databases,
-    empty,
-    populated,
-    sqlite,
-    has_unchanged_databases
-});
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&Task> for pb::Task {
@@ -117,7 +111,7 @@ impl TryFrom<pb::Task> for Task {
             node: convert_optional(node, "node")?,
             addresses: convert_list(addresses, "addresses")?.into(),
             generic: convert_list(generic, "generic")?.into(),
-            volumes: volumes.into_iter().map(Into::into).collect(),
+            volumes: convert_list(volumes, "volumes")?.into(),
             status: convert_required(status, "status")?,
             running_since: running_since.map(Timestamp),
             run: RunNumber::new(run),
@@ -179,7 +173,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
             container: convert_optional(container, "container")?,
             ports: convert_list(ports, "ports")?.into(),
             listeners: listeners.map(|listeners| Arc::new(listeners.into())),
-            mounts: mounts.map(|mounts| Arc::new((*mounts).into())),
+            mounts: convert_optional(mounts.map(|mounts| *mounts), "mounts")?.map(Arc::new),
         })
     }
 }

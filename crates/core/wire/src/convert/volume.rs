@@ -10,6 +10,7 @@ use crate::{Error, pb};
 
 messages! {
     BoundDatabase { slot, location, target, hostname_id }
+    TaskVolume { name, id }
     PastRestore { at, saved_at, former_copy }
 }
 
@@ -55,20 +56,6 @@ impl From<pb::NodeVolume> for NodeVolume {
     }
 }
 
-impl From<&TaskVolume> for pb::TaskVolume {
-    fn from(volume: &TaskVolume) -> Self {
-        let TaskVolume { name, id } = volume;
-        Self { name: name.clone(), id: id.map(Into::into) }
-    }
-}
-
-impl From<pb::TaskVolume> for TaskVolume {
-    fn from(volume: pb::TaskVolume) -> Self {
-        let pb::TaskVolume { name, id } = volume;
-        Self { name, id: id.map(Into::into) }
-    }
-}
-
 impl From<&VolumeBinding> for pb::VolumeBinding {
     fn from(binding: &VolumeBinding) -> Self {
         let VolumeBinding {
@@ -82,6 +69,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             cutover,
             databases,
             adoption,
+            is_written,
             restores,
         } = binding;
         let obsolete = obsolete
@@ -98,6 +86,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             displaced: replicas_to_messages(displaced),
             cutover: cutover.map(cutover_to_message),
             adoption: adoption.clone().map(Into::into),
+            is_written: *is_written,
             restores: to_messages(restores),
         }
     }
@@ -118,6 +107,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             cutover,
             databases,
             adoption,
+            is_written,
             restores,
         } = binding;
         Ok(Self {
@@ -131,6 +121,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             displaced: convert_replicas(displaced),
             cutover: cutover.map(convert_cutover).transpose()?,
             adoption: adoption.map(Into::into),
+            is_written,
             restores: convert_list(restores, "restores")?,
         })
     }

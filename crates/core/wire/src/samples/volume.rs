@@ -56,6 +56,7 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
                 hostname_id,
             })),
             adoption: last_task.map(|_| adoption()),
+            is_written: last_task.is_some(),
             restores: Vec::from_iter(last_task.map(|_| model::PastRestore {
                 at: model::Timestamp(2),
                 saved_at: model::Timestamp(1),

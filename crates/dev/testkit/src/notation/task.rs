@@ -47,6 +47,11 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("local_databases", target) => mount_report(&mut task).local_databases.push(target.to_owned()),
             ("empty", target) => mount_report(&mut task).empty.push(target.to_owned()),
             ("populated", target) => mount_report(&mut task).populated.push(target.to_owned()),
+            ("wrote", path) => {
+                let directory =
+                    model::TaskVolume { name: path.to_owned(), id: Some(model::VolumeId::from_bits(1)) };
+                mount_report(&mut task).written_directories.push(directory);
+            }
             ("gpu", name) => generic.push(gpu(name)),
             ("ip", address) => {
                 let (network, address) = address.split_once(':').expect("ip=NETWORK:ADDRESS");

@@ -1,7 +1,8 @@
 //! The notation of volumes and their bindings.
 
 use model::{
-    BoundCopy, CopyState, NodeId, NodeVolume, VolumeBinding, VolumeContent, VolumeId, VolumeInventory,
+    BoundCopy, CopyState, Mount, MountKind, NodeId, NodeVolume, VolumeBinding, VolumeContent, VolumeId,
+    VolumeInventory, VolumeOptions,
 };
 
 use super::{id_bits, name_from_id_bits, number, old_meta};
@@ -54,4 +55,20 @@ pub(crate) fn describe(binding: &VolumeBinding) -> String {
 
 fn split_id(text: &str) -> (&str, Option<VolumeId>) {
     text.split_once(':').map_or((text, None), |(name, id)| (name, Some(VolumeId::from_bits(id_bits(id)))))
+}
+
+/// Returns the mount of a volume that stands for a host directory.
+pub(super) fn bind_volume(device: &str) -> Mount {
+    let options = [("type", "none"), ("o", "bind"), ("device", device)];
+    let options = options.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    Mount {
+        kind: MountKind::Volume(VolumeOptions {
+            driver: Some(("local".to_owned(), options.into())),
+            ..VolumeOptions::default()
+        }),
+        source: "data".into(),
+        target: "/data".into(),
+        read_only: false,
+        consistency: String::new(),
+    }
 }

@@ -180,6 +180,51 @@ fn database_at_a_local_host_path_is_bound_where_it_runs() {
 }
 
 #[test]
+fn replica_that_has_written_to_a_host_directory_waits_for_its_node() {
+    for (service, task, expected) in [
+        ("bind=/data", "wrote=/data", "-"),
+        ("volume-bind=/data", "wrote=/data", "-"),
+        ("bind=/data", "", "b"),
+        ("bind=/data drover.volumes=per-node", "wrote=/data", "b"),
+        ("bind=/var/log/app", "wrote=/var/log/app", "b"),
+    ] {
+        let state = format!("cluster | app {service} : 1→a running {task}");
+
+        assert_eq!(nodes(&state, &["node a drain", "app.1 shutdown"]), expected, "{state}");
+    }
+}
+
+#[test]
+fn successor_must_find_the_written_directory_which_no_backup_saves() {
+    let cluster = run("cluster | app bind=/data : 1→a running wrote=/data", &["app.1 failed", "pass 10s"]);
+
+    let expected = model::TaskVolume { name: "/data".into(), id: Some(model::VolumeId::from_bits(1)) };
+    assert_eq!(*live_tasks(&cluster)[0].volumes, [expected]);
+    let coverage = store::Coverage::of(&cluster.view);
+    assert_eq!(coverage.groups, []);
+    assert_eq!(Vec::from_iter(coverage.uncovered.iter().map(|it| it.name.as_str())), ["/data"]);
+}
+
+#[test]
+fn further_replicas_share_a_written_directory_while_its_node_has_room() {
+    for (settings, expected) in [("", "aa"), ("host=80:80", "ab")] {
+        let state = format!("cluster | app x2 bind=/data {settings} : 1→a running wrote=/data");
+
+        assert_eq!(nodes(&state, &[]), expected, "{settings}");
+    }
+}
+
+#[test]
+fn written_directory_binds_neither_spread_replicas_nor_unrelated_services() {
+    let spread = "cluster | app x2 bind=/logs : 1→a running wrote=/logs, 2→b running wrote=/logs";
+    let unrelated = "cluster | web bind=/logs : 1→a running wrote=/logs";
+
+    assert!(run(spread, &[]).view.volume_binding("/logs").is_none());
+    assert_eq!(nodes(unrelated, &["service app bind=/logs"]), "b");
+    assert_eq!(nodes(unrelated, &["remove web", "service app bind=/logs"]), "a");
+}
+
+#[test]
 fn same_host_path_on_another_node_is_another_directory() {
     let database = "cluster | db bind=/data : 1→a running exclusive=/data local_databases=/data";
     let copies = |cluster: &TestCluster| cluster.view.volume_binding("/data").unwrap().copies.len();

@@ -23,7 +23,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         }
     }
     for mount in spec.mounts().filter(|mount| !mount.read_only) {
-        for path in view.bound_directories(spec, std::slice::from_ref(mount)) {
+        for path in view.saved_directories(spec, std::slice::from_ref(mount)) {
             if has_several_copies(view, spec, &path) && !is_exclusive(view, spec, mount) {
                 found.push(finding(&path));
             }

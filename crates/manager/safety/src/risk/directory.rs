@@ -34,7 +34,7 @@ pub(super) fn binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
 fn directories(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let mut paths = listed_directories(spec);
     if view.may_bind_host_path(spec) {
-        paths.extend(view.bound_directories(spec, &spec.task.container.mounts));
+        paths.extend(view.saved_directories(spec, &spec.task.container.mounts));
     }
     paths
 }

@@ -159,11 +159,12 @@ fn stop_first(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     Some(RiskFinding::new(Risk::TwoWriters, text, "updates stop the old task first, despite start-first"))
 }
 
-/// Reports volumes that stand for a directory of the host, and the project volumes of a global service.
+/// Reports volumes that stand for a directory of the host if several replicas start on them, and the project volumes of a global service.
 fn unbound_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
-    let is_directory = |flags: &str| flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
+    let is_directory =
+        |mount: &Mount| mount.named_volume().is_some() && mount.writable_host_directory().is_some();
     let unbound = spec.mounts().filter(|mount| match spec.mode.has_slots() {
-        true => !mount.read_only && mount.driver_option("o").is_some_and(is_directory),
+        true => writers::replicas_max(spec) > 1 && is_directory(mount),
         false => mount.project_source().is_some(),
     });
     let names = short_list(unbound.map(|mount| mount.source.clone()).collect())?;

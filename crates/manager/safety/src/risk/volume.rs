@@ -50,7 +50,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
 /// Reports bound data whose nodes the constraints exclude. Its replica would stop, and find no node.
 fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     spec.task.placement.as_ref().filter(|it| !it.constraints.is_empty() && view.binds_replicas(spec))?;
-    let directories = view.bound_directories(spec, &spec.task.container.mounts);
+    let directories = view.saved_directories(spec, &spec.task.container.mounts);
     let listed = spec.labels.extensions().host_directories.paths();
     let (mut places, mut risk) = (Vec::new(), Risk::SplitDirectory);
     for binding in view.volume_bindings() {

@@ -275,7 +275,7 @@ impl<'a> Directory<'a> {
     fn binding_name(&self) -> Option<String> {
         let name = match self.mount.is_local_volume() {
             true => Some(self.mount.source.clone()).filter(|name| !name.contains(".Node")),
-            false => self.view.bound_directories(self.spec, std::slice::from_ref(self.mount)).pop(),
+            false => self.view.saved_directories(self.spec, std::slice::from_ref(self.mount)).pop(),
         };
         name.filter(|_| self.view.binds_replicas(self.spec))
     }

@@ -45,7 +45,7 @@ impl<'a> Pass<'a> {
         if waits {
             self.wait(
                 &[task],
-                &format!("waits for room on {}, which has its anonymous volumes", node.name()).into(),
+                &format!("waits for room on {}, which has the files of its predecessor", node.name()).into(),
             );
         }
         waits

@@ -1,10 +1,12 @@
 //! Binds replicas whose tasks were placed without a binding: by an earlier release, with a volume per node, or before
-//! their node found a database in an anonymous volume or host path.
+//! their node found a database in an anonymous volume or host path, or written files in a host directory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Node, Service, ServiceId, Task, TaskState, slot_volume_name};
+use model::{
+    CopyState, FormatVersion, Node, Service, ServiceId, Task, TaskState, TaskVolume, slot_volume_name,
+};
 use store::{Draft, Touched, View};
 
 use super::{Bindings, Replica, bound_volume_names, hostname};
@@ -30,6 +32,10 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
                 }
                 if may_bind && !task.is_job {
                     adopt_databases(&mut bindings, service, task);
+                    // A predecessor on the same node may have written its files as it stopped.
+                    for writer in slot.iter().filter(|other| other.node == task.node) {
+                        adopt_written_directories(&mut bindings, service, writer);
+                    }
                 }
                 hostname::record(&mut bindings, &service.spec, task);
             }
@@ -105,6 +111,43 @@ fn adopt_databases(bindings: &mut Bindings<'_>, service: &Service, task: &Task) 
         }
     }
     Some(())
+}
+
+/// Binds a replica to the host directories in which its task has written files, and records the ids of bound ones.
+///
+/// Replicas that run on several nodes have separate files already, such as logs, and stay free to move.
+fn adopt_written_directories(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
+    let view = bindings.view();
+    let (node, replica) = (view.node(task.node?)?.id, Replica::of(service, task.slot));
+    if view.format() < FormatVersion::V7 || task.desired_state == TaskState::Remove {
+        return None;
+    }
+    let is_on_one_node = || {
+        let mut others = view.tasks_of_service(service.id).filter(|it| it.is_live() && it.slot != task.slot);
+        others.all(|other| other.node.is_none_or(|other| other == node))
+    };
+    for TaskVolume { name: path, id } in &task.status.mounts.as_ref()?.written_directories {
+        let binding = bindings.get(path);
+        match binding.and_then(|binding| binding.node_of(replica.name(), replica.slot)) {
+            // The report of an ended task may be about a directory that a user has given up since.
+            Some(bound) if bound != node || task.status.state.is_terminal() => continue,
+            Some(_) if binding?.copies[&node].state.id() == *id => continue,
+            Some(_) => {}
+            None if is_unsaved_directory(view, service, path) && is_on_one_node() => {
+                bindings.bind(path, replica, node);
+                bindings.edit(path).is_written = true;
+            }
+            None => continue,
+        }
+        bindings.edit(path).copies.entry(node).or_default().state = CopyState::Created(*id);
+    }
+    Some(())
+}
+
+/// Returns `true` if a service writes to a host directory that no other rule binds.
+fn is_unsaved_directory(view: &View, service: &Service, path: &str) -> bool {
+    let mut mounts = service.spec.mounts().filter(|mount| mount.writable_host_directory() == Some(path));
+    mounts.any(|mount| view.saved_directories(&service.spec, std::slice::from_ref(mount)).is_empty())
 }
 
 /// Binds the slot volume into which a node has moved the anonymous volumes of a task.

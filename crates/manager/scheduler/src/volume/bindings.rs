@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use model::{BoundCopy, CopyState, Mount, NodeId, TaskId, TaskVolume, VolumeBinding, is_host_directory};
+use model::{BoundCopy, CopyState, Mount, NodeId, TaskId, TaskVolume, VolumeBinding};
 use store::{Draft, View};
 
 use super::Replica;
@@ -104,7 +104,8 @@ impl<'a> Bindings<'a> {
     /// Binds a replica to the host directory that one of its tasks has used.
     pub(crate) fn adopt_directory(&mut self, path: &str, replica: Replica<'_>, node: NodeId) {
         self.bind(path, replica, node);
-        self.edit(path).copies.entry(node).or_default().state = CopyState::Created(None);
+        let copy = self.edit(path).copies.entry(node).or_default();
+        copy.state = CopyState::Created(copy.state.id());
     }
 
     /// Ends the bindings to host directories of other nodes, which a replica leaves only if its service no longer asks for
@@ -115,8 +116,8 @@ impl<'a> Bindings<'a> {
         replica: Replica<'_>,
         node: NodeId,
     ) {
-        let binds = mounts.iter().filter(|mount| is_host_directory(&mount.source));
-        for path in binds.flat_map(|mount| Path::new(&mount.source).ancestors()).filter_map(Path::to_str) {
+        let directories = mounts.iter().filter_map(Mount::host_directory);
+        for path in directories.flat_map(|path| Path::new(path).ancestors()).filter_map(Path::to_str) {
             self.unbind_unless_on(path.trim_end_matches('/'), replica, node);
         }
     }

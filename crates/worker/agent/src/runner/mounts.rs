@@ -1,0 +1,60 @@
+//! What a runner does for the volumes and host directories of its task.
+
+use std::sync::Arc;
+
+use model::{ErrorDetail, TaskVolume};
+
+use super::{ADMISSION_INTERVAL, Runner};
+
+impl Runner {
+    /// Waits until the bound host directories have the data of the replica, or a user has given that up.
+    pub(super) async fn wait_for_directories(&mut self) {
+        let mut has_waited = false;
+        loop {
+            let assignment = self.assignments.borrow().clone();
+            let Some(path) = self.runtime.missing_directory(&assignment).await else { break };
+            let reason =
+                format!("waits for its data, which directory {path} lacks: its disk may not be mounted");
+            if *self.status.err != *reason {
+                let detail = ErrorDetail::MissingDirectoryData { path };
+                self.report_with_detail(self.status.state, "waiting", &reason, Some(detail));
+            }
+            has_waited = true;
+            tokio::time::sleep(ADMISSION_INTERVAL).await;
+        }
+        if has_waited {
+            self.report(self.status.state, "preparing", "");
+        }
+    }
+
+    /// After a failure, the task keeps its anonymous volumes, which the next one moves.
+    pub(super) async fn move_to_slot_volume(&self) {
+        let assignment = self.assignments.borrow().clone();
+        if self.status.mounts.is_some()
+            && let Err(error) = self.runtime.move_to_slot_volume(&assignment).await
+        {
+            tracing::warn!(task = %assignment.task.id, %error, "failed to move anonymous volumes into the slot volume");
+        }
+    }
+
+    /// Releases what an ended container holds, and adds to the status what it has written.
+    pub(super) async fn release(&mut self) {
+        let assignment = self.assignments.borrow().clone();
+        let task = assignment.task.id;
+        self.runtime.release(task).await;
+        let written =
+            self.runtime.newly_written_directories(&assignment, self.status.mounts.as_deref()).await;
+        self.add_written_directories(written);
+        if let Some((mounts, since)) = self.status.mounts.as_mut().zip(self.starting_at)
+            && self.runtime.has_unchanged_databases(task, since).await
+        {
+            Arc::make_mut(mounts).has_unchanged_databases = true;
+        }
+    }
+
+    pub(super) fn add_written_directories(&mut self, written: Vec<TaskVolume>) {
+        for directory in written {
+            Arc::make_mut(self.status.mounts.get_or_insert_default()).written_directories.push(directory);
+        }
+    }
+}

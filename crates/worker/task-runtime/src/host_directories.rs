@@ -1,0 +1,73 @@
+//! The host directories that a task has written to, and those that it must find.
+
+use std::time::{Duration, Instant};
+
+use agent::TaskAssignment;
+use engine::Engine;
+use model::{MountReport, TaskVolume, is_host_directory};
+
+use crate::container_id;
+use crate::mounts::{SCAN_PAUSE_FACTOR, SCAN_PAUSE_MAX, TARGETS_MAX};
+
+/// The shortest pause between two searches. Until the first file is reported, the replica may leave its node.
+const SCAN_PAUSE_MIN: Duration = Duration::from_millis(500);
+
+/// Returns the directories with written files that the last report lacks.
+pub async fn newly_written(
+    engine: &Engine,
+    assignment: &TaskAssignment,
+    last: Option<&MountReport>,
+) -> Vec<TaskVolume> {
+    let (container, mut written) = (container_id(assignment.task.id), Vec::new());
+    for path in unwritten(assignment, last) {
+        if let Some(id) = engine.written_directory_id(&container, path).await {
+            written.push(TaskVolume { name: path.to_owned(), id: Some(id) });
+        }
+    }
+    written
+}
+
+/// Waits until there are such directories; forever if there can be none.
+pub async fn wait_until_written(
+    engine: &Engine,
+    assignment: &TaskAssignment,
+    last: Option<&MountReport>,
+) -> Vec<TaskVolume> {
+    if unwritten(assignment, last).is_empty() {
+        return std::future::pending().await;
+    }
+    loop {
+        let started = Instant::now();
+        let written = newly_written(engine, assignment, last).await;
+        if !written.is_empty() {
+            return written;
+        }
+        tokio::time::sleep((started.elapsed() * SCAN_PAUSE_FACTOR).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX))
+            .await;
+    }
+}
+
+/// Returns the paths that may bind the replica and are not reported yet. A database binds it also in a system path.
+fn unwritten<'a>(assignment: &'a TaskAssignment, last: Option<&MountReport>) -> Vec<&'a str> {
+    let is_reported =
+        |path: &str| last.is_some_and(|it| it.written_directories.iter().any(|it| it.name == path));
+    // Global services have no slots, and jobs only follow the services that they work for.
+    let may_bind = assignment.task.slot != 0 && !assignment.task.is_job;
+    let paths = assignment.spec.mounts().filter_map(|mount| {
+        let has_database = last.is_some_and(|report| report.is_exclusive(&mount.target));
+        if has_database { mount.host_directory() } else { mount.writable_host_directory() }
+    });
+    paths.take(TARGETS_MAX).filter(|path| may_bind && !is_reported(path)).collect()
+}
+
+/// Returns a bound directory of a task whose data is not at its path.
+pub async fn first_missing(engine: &Engine, assignment: &TaskAssignment) -> Option<String> {
+    for TaskVolume { name, id } in assignment.task.volumes.iter().filter(|it| is_host_directory(&it.name)) {
+        if let Some(id) = id
+            && !engine.has_directory(name, *id).await
+        {
+            return Some(name.clone());
+        }
+    }
+    None
+}

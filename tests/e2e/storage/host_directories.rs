@@ -1,0 +1,51 @@
+//! Host directories that no label lists: a replica stays with the files that it has written there.
+
+use crate::support::{Client, Lab, Service, eventually, eventually_prints};
+
+#[test]
+fn replica_stays_with_its_written_directory_and_waits_for_its_disk() {
+    // A path below /tmp binds nothing.
+    let private = tempfile::tempdir_in("/var/tmp").unwrap();
+    let parent = private.path().to_str().unwrap();
+    let lab = &Lab::start_with("host-directories", 1, 1, &["--private-dir", parent]);
+    Client { lab, host: "m1", program: "drover" }.load("busybox");
+    let (disk, path) = (format!("{parent}/disk"), format!("{parent}/uploads"));
+    for host in ["m1", "w1"] {
+        lab.sh(
+            host,
+            &format!("mkdir {disk} {path} && mount -t tmpfs disk {disk} && mount --bind {disk} {path}"),
+        )
+        .success();
+    }
+    let flags =
+        format!("--stop-signal KILL --restart-delay 100ms --mount type=bind,source={path},target=/uploads");
+    let service = Service::create(lab, "m1", "web", &format!("{flags} busybox sleep 1000"));
+    let node = service.wait_until_running(1).0[0].node.clone();
+    lab.docker("m1", "exec web.1 touch /uploads/photo").success();
+    eventually_prints(&[&path, "bound"], || lab.drover("m1", "volume ls --all-nodes"));
+    let wait_without_disk = || {
+        lab.sh(&node, &format!("umount {path}")).success();
+        lab.drover("m1", "service scale web=0").success();
+        lab.drover("m1", "service scale --detach web=1").success();
+        eventually_prints(&["lacks the data that the replica had there"], || {
+            lab.drover("m1", "service why web")
+        });
+    };
+
+    lab.drover("m1", &format!("node update --availability drain {node}")).success();
+    eventually_prints(&[&format!("directory {path} is on {node}, which is drained")], || {
+        lab.drover("m1", "service why web")
+    });
+    lab.drover("m1", &format!("node update --availability active {node}")).success();
+    assert_eq!(service.wait_until_running(1).0[0].node, node);
+
+    wait_without_disk();
+    lab.sh(&node, &format!("mount --bind {disk} {path}")).success();
+    eventually("the upload is back", || lab.docker("m1", "exec web.1 ls /uploads/photo").into_result());
+
+    wait_without_disk();
+    lab.drover("m1", &format!("volume bind {path} {node}")).fails_with(&["needs --force"]);
+    lab.drover("m1", &format!("volume bind {path} {node} --force")).success();
+    service.wait_until_running(1);
+    assert_eq!(lab.docker("m1", "exec web.1 ls /uploads").success().trim(), "");
+}
