@@ -29,6 +29,11 @@ pub enum Command {
         node: NodeId,
         label: String,
     },
+    /// For a copy whose node has been removed. `from` is that node, if the volume has several copies.
+    RestoreVolume {
+        name: String,
+        from: Option<NodeId>,
+    },
     /// Without a revision, it returns to the previous spec.
     Rollback {
         service: String,
@@ -67,6 +72,10 @@ impl Command {
             }
             Self::AddNodeLabel { node, label } => {
                 drover(&["node", "update", "--label-add", label, &node.to_string()])
+            }
+            Self::RestoreVolume { name, from: None } => drover(&["volume", "restore", name]),
+            Self::RestoreVolume { name, from: Some(node) } => {
+                drover(&["volume", "restore", name, "--from", &node.to_string()])
             }
             Self::Rollback { service, revision: None } => {
                 drover(&["service", "rollback", "--detach", service])

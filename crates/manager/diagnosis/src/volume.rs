@@ -81,12 +81,15 @@ fn describe_removed(view: &View, copy: &UnavailableCopy, now: Timestamp) -> (Str
         true => "",
         false => "let its host join again, and the replica returns with its data. If that is lost, ",
     };
-    let has_several = view.volume_binding(volume).is_some_and(|binding| binding.copies.len() > 1);
-    let from = if has_several { format!(" --from {node}") } else { String::new() };
-    let mut remedy = Remedy::advice(format!(
-        "{rejoin}{restore}. To start without that data, use `volume bind {volume} NODE{from} --force`"
-    ));
-    remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
+    let has_several =
+        view.volume_binding(volume).is_some_and(|it| it.copies.len() > 1 || !it.displaced.is_empty());
+    let flag = if has_several { format!(" --node {node}") } else { String::new() };
+    let text = format!("{rejoin}{restore}. To start without that data, use `volume rm {volume}{flag}`");
+    let mut remedy = Remedy::new(text, "a restored volume lacks what was written after its backup");
+    if view.newest_backup(volume, *node).is_some() {
+        let from = has_several.then_some(*node);
+        remedy = remedy.command(Command::RestoreVolume { name: volume.clone(), from });
+    }
     (cause, remedy)
 }
 

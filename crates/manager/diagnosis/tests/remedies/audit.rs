@@ -21,6 +21,7 @@ const COMMANDS: &[(Kind, &str)] = &[
     (Kind::Unschedulable, "drover node update"),
     (Kind::UpdatePaused, "drover service rollback"),
     (Kind::VolumeUnavailable, "drover node update --availability active"),
+    (Kind::VolumeUnavailable, "drover volume restore"),
 ];
 /// The commands that a text may name in full, since they only read.
 const READING_COMMANDS: [&str; 15] = [

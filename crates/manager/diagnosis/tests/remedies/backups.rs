@@ -173,7 +173,8 @@ fn removed_node_gets_the_remedies_that_restore_and_discard_its_data() {
         let problem = find(&view, Kind::VolumeUnavailable).unwrap();
 
         assert!(problem.cause.ends_with("which was removed"), "{problem:?}");
-        for remedy in ["join again", "`volume restore`", "`volume bind data NODE --force`"] {
+        assert_eq!(problem.remedy.command.as_deref(), Some("drover volume restore data"));
+        for remedy in ["join again", "`volume restore`", "`volume rm data`"] {
             assert!(problem.remedy.text.contains(remedy), "{problem:?}");
         }
     }
