@@ -38,17 +38,24 @@ pub(crate) fn release_id(operation: &VolumeOperation) -> ReleaseId {
     ReleaseId::from_bits(operation.id.bits().reverse_bits())
 }
 
-/// Returns the volumes that a batch restores from dumps, and those that were saved with them.
-pub(crate) fn volumes_with_dumps(batch: &[Arc<VolumeOperation>]) -> Vec<String> {
-    let mut names = Vec::new();
+/// Returns the changes that give up the copies on removed nodes which a batch restores from dumps, or together with one.
+pub(crate) fn discard_removed_copies(
+    view: &View,
+    batch: &[Arc<VolumeOperation>],
+) -> Result<Vec<Change>, Error> {
+    let mut names = BTreeSet::new();
     for operation in batch {
         if let VolumeAction::Restore(restore) = &operation.action
             && restore.volumes.iter().any(|volume| volume.dump_service.is_some())
         {
-            names.extend(restore.volumes.iter().map(|volume| volume.name.clone()));
+            names.extend(restore.volumes.iter().map(|volume| volume.name.as_str()));
         }
     }
-    names
+    let mut changes = Vec::new();
+    for name in names {
+        changes.extend(safety::volume_release::discard(view, name)?);
+    }
+    Ok(changes)
 }
 
 /// Returns the changes that remove the services that a batch has created to load dumps, and that unbind their empty volumes.

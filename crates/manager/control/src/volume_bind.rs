@@ -52,19 +52,6 @@ impl Control {
         Ok(warnings)
     }
 
-    /// Gives up the copies of a volume or host directory on removed nodes, or on one of them, so that their replicas
-    /// start without that data. Returns `false` if there is none.
-    pub async fn discard_removed_copies(&self, name: &str, only: Option<NodeId>) -> Result<bool, Error> {
-        let mut is_discarded = false;
-        let decide = |view: &View| {
-            let change = safety::volume_release::discard(view, name, only)?;
-            is_discarded = change.is_some();
-            Ok::<_, Error>(Vec::from_iter(change))
-        };
-        self.proposer.update(decide).await?;
-        Ok(is_discarded)
-    }
-
     /// Waits a limited time until a node has reported the copy with this id, or none.
     pub(crate) async fn wait_for_report(&self, name: &str, node: NodeId, id: Option<VolumeId>) {
         let is_reported = |view: &View| {

@@ -114,10 +114,9 @@ pub fn cancel_moves(view: &View, node: NodeId) -> Vec<Change> {
     changes
 }
 
-/// Returns the change that gives up the copies of a volume or host directory on removed nodes, or on one of them.
-/// There is none without such a copy.
-pub fn discard(view: &View, name: &str, only: Option<NodeId>) -> Result<Option<Change>, Error> {
-    release(view, name, |node| view.node(node).is_none() && only.is_none_or(|only| only == node))
+/// Returns the change that gives up the copies of a volume on removed nodes, if there are any.
+pub fn discard(view: &View, name: &str) -> Result<Option<Change>, Error> {
+    release(view, name, |node| view.node(node).is_none())
 }
 
 /// Returns the change that gives up the bound copies of the selected nodes, if there are any.

@@ -116,9 +116,8 @@ impl Execution {
         let saved = self.backups.read_state(backup).await?;
         if !dump_services.is_empty() {
             // These services have to run before their dumps are loaded, so they cannot wait for a removed node.
-            for name in stack_restore::volumes_with_dumps(&self.batch(&view, operation)) {
-                self.control.discard_removed_copies(&name, None).await?;
-            }
+            let batch = self.batch(&view, operation);
+            self.control.proposer.update(|view| stack_restore::discard_removed_copies(view, &batch)).await?;
         }
         self.control.restore_stack(&saved, stack, dump_services, id).await
     }

@@ -1,6 +1,6 @@
 //! `volume bind`, and the removal of nodes with bound copies.
 
-use control::{BindRequest, Error};
+use control::{BindRequest, Error, UsedVolume};
 use model::CopyState;
 
 use crate::volume_nodes::{NAME, Nodes, id};
@@ -116,18 +116,14 @@ async fn copy_of_a_removed_node_is_left_only_by_force() {
 }
 
 #[tokio::test]
-async fn only_copies_of_removed_nodes_are_discarded() {
-    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+async fn removing_the_volume_discards_the_copy_of_a_removed_node() {
+    let nodes = Nodes::new("node a volume=data").await;
     let control = &nodes.cluster.control;
     nodes.place(1, "a").await;
-    nodes.place(2, "b").await;
     control.remove_node("a", true).await.unwrap();
 
-    assert!(!control.discard_removed_copies(NAME, Some(id("b"))).await.unwrap());
-    assert!(control.discard_removed_copies(NAME, None).await.unwrap());
-    assert_eq!(nodes.describe(), "removed=a | b=b db.2");
-    control.remove_node("b", true).await.unwrap();
-    assert!(control.discard_removed_copies(NAME, Some(id("b"))).await.unwrap());
+    let node = control.locate_volume(&nodes, NAME, "", None).await.unwrap().unwrap();
+    control.remove_volume(&nodes, NAME, node, UsedVolume::Refuse).await.unwrap();
 
     assert_eq!(nodes.binding(), None);
 }
