@@ -284,9 +284,12 @@ fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyh
         bail!("{} is not a binary of Drover", binary.display());
     }
     let lab = Lab::create(spec, &mut report)?;
+    // The hosts share the disk of this machine, which may be nearly full without them.
+    let Watermark { high_percent: high, low_percent: low, .. } = Watermark::for_shared_disk(&spec.directory)?;
+    let config = format!("{{\"image-gc-high-threshold\": {high}, \"image-gc-low-threshold\": {low}}}\n");
     for host in lab.hosts() {
         // The daemons of a lab must not read the configuration of this machine.
-        std::fs::write(host.config_file(), "{}\n")
+        std::fs::write(host.config_file(), &config)
             .with_context(|| format!("write {}", host.config_file().display()))?;
         let mut args = ["daemon", "--hostname", &host.name].map(str::to_owned).to_vec();
         if help.contains("--tlsverify") {
@@ -301,12 +304,6 @@ fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyh
         ];
         for (flag, value) in host_flags.into_iter().filter(|(flag, _)| help.contains(flag)) {
             args.extend([flag.to_owned(), value]);
-        }
-        // The hosts share the disk of this machine, which may be nearly full without them.
-        let watermark = Watermark::for_shared_disk(&host.config_file())?;
-        if watermark != Watermark::default() && !flags.iter().any(|flag| flag.starts_with("--image-gc-")) {
-            args.push(format!("--image-gc-high-threshold={}", watermark.high_percent));
-            args.push(format!("--image-gc-low-threshold={}", watermark.low_percent));
         }
         args.extend_from_slice(flags);
         let program = host.binary();
