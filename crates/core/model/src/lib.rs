@@ -47,6 +47,7 @@ mod node;
 pub mod node_attribute;
 mod one_off;
 mod placement;
+mod program;
 mod public_address;
 mod readiness;
 mod rebalance;

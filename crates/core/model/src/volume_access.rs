@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use crate::program::image_name;
 use crate::{ContainerSpec, Labels, Mount, MountKind, TaskVolume};
 
 /// The file with which a user declares a directory exclusive.
@@ -38,7 +39,9 @@ pub const DATABASE_FILES: &[&str] = &[
 const DATABASE_TARGETS: &[&str] = &[
     "/var/lib/postgresql",
     "/var/lib/postgresql/data",
+    "/var/lib/pgsql/data",
     "/var/lib/mysql",
+    "/var/lib/mysql/data",
     "/var/lib/rabbitmq/mnesia",
     "/var/lib/cassandra",
     "/var/lib/clickhouse",
@@ -56,6 +59,7 @@ const DATABASE_TARGETS: &[&str] = &[
 
 /// Images with a database at a target that other programs use too.
 const DATABASE_IMAGES: &[(&str, &str)] = &[
+    ("mariadb", "/config"),
     ("mongo", "/data/db"),
     ("rabbitmq", "/var/lib/rabbitmq"),
     ("redis", "/data"),
@@ -129,8 +133,7 @@ impl MountedDirectory<'_> {
     }
 
     fn has_database_image(&self) -> bool {
-        let name_and_tag = self.image.rsplit('/').next().unwrap_or_default();
-        let name = name_and_tag.split([':', '@']).next().unwrap_or_default();
+        let name = image_name(self.image);
         if name == "postgres" {
             let data_dir = self.env.iter().find_map(|variable| variable.strip_prefix("PGDATA="));
             return data_dir.is_some_and(|path| Path::new(path).starts_with(self.target));
@@ -193,6 +196,8 @@ impl Mount {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MountReport {
     pub exclusive: Vec<String>,
+    /// Those that are exclusive only because the task has a database open below their top. Other programs may share them.
+    pub nested_databases: Vec<String>,
     pub anonymous: Vec<String>,
     /// The anonymous volumes whose files differ from those of the image.
     pub written: Vec<String>,
@@ -243,6 +248,8 @@ mod tests {
             ("shop_db", "/var/lib/mysql/", Empty, [Exclusive, Shared]),
             ("postgres:18", "/var/lib/postgresql", OtherFiles, [Exclusive, Exclusive]),
             ("postgres", "/var/run/postgresql", OtherFiles, [Shared, Shared]),
+            ("postgresql-16", "/var/lib/pgsql/data", Empty, [Exclusive, Shared]),
+            ("lscr.io/linuxserver/mariadb", "/config", Empty, [Exclusive, Shared]),
             ("postgres", "/pg", Empty, [Exclusive, Shared]),
             ("shop", "/pg", OtherFiles, [Shared, Shared]),
             ("localhost:5000/mongo:7@sha256:0", "/data/db", Empty, [Exclusive, Shared]),

@@ -66,6 +66,8 @@ pub struct BoundDatabase {
     pub location: String,
     pub target: String,
     pub hostname_id: TaskId,
+    /// Set if it is among the [nested databases](crate::MountReport::nested_databases).
+    pub is_nested: bool,
 }
 
 impl VolumeBinding {

@@ -223,6 +223,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                 mounts: cause.map(|_| {
                     model::MountReport {
                         exclusive: vec!["/db".into()],
+                        nested_databases: vec!["/db".into()],
                         anonymous: vec!["/tmp".into()],
                         written: vec!["/files".into()],
                         populated: vec!["/modules".into()],

@@ -20,13 +20,14 @@
 //! node a port-in-use=8080                 a node cannot listen on a published port
 //! web drover.autoscale=2..20 …            has a label of the catalogue
 //! web defaults …     omits the settings of updates that it does not name; otherwise they are Swarm's defaults
+//! web args=chown,1,/data …     has its own command
 //! web stack=shop …     belongs to a stack
 //! web on=back alias=www …     has an alias on that network
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
 //! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, `restarts=3`, `cause=unhealthy`, and `err=words_with_underscores`.
-//! `exclusive=TARGET` and `anonymous=TARGET` are mounts that its node has reported.
+//! `exclusive=TARGET`, `nested=TARGET` and `anonymous=TARGET` are mounts that its node has reported.
 
 mod task;
 mod update;
@@ -427,6 +428,7 @@ fn apply_service_word(service: &mut Service, word: &str) {
         "parallel" | "order" | "pause" | "on-failure" | "ratio" | "monitor" => {
             apply_update_word(service.spec.update.get_or_insert_default(), key, value);
         }
+        "args" => service.spec.task.container.args = value.split(',').map(str::to_owned).collect(),
         "rollback-parallel" => {
             service.spec.rollback.get_or_insert_default().parallelism = Some(number(value));
         }

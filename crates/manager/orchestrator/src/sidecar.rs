@@ -40,7 +40,8 @@ fn served_directories<'a>(view: &'a View, task: &Task) -> Vec<&'a Mount> {
         && task.status.state == TaskState::Running
         && !task.is_job
         && view.is_exclusive_server(task);
-    let Some(template) = view.template(task.template_id()).filter(|_| is_server) else { return Vec::new() };
+    let template = view.template(task.template_id()).filter(|it| is_server && !it.task.is_init_container());
+    let Some(template) = template else { return Vec::new() };
     let targets = task.status.mounts.iter().flat_map(|report| &report.exclusive);
     targets
         .filter_map(|target| template.mount_at(target))

@@ -22,6 +22,10 @@ pub struct DataMount {
     pub target: String,
     pub is_anonymous: bool,
     pub access: VolumeAccess,
+    /// Set if it is exclusive only because the container has a database open below its top.
+    pub is_nested_database: bool,
+    /// Set for a directory that is shared only for lack of evidence.
+    pub may_become_exclusive: bool,
     /// Set for an exclusive host directory that is not on network storage.
     pub is_local_database: bool,
     /// Set for a whole named volume without files.
@@ -89,7 +93,9 @@ impl Engine {
             image: &record.image,
             env: &record.config.env,
         };
-        let access = directory.access();
+        let is_undecided = declared.is_none() && directory.access() == VolumeAccess::Shared && path.is_dir();
+        let is_nested_database = is_undecided && self.has_nested_database(&record.id, &mount.target, &path);
+        let access = if is_nested_database { VolumeAccess::Exclusive } else { directory.access() };
         let is_local_database = access == VolumeAccess::Exclusive
             && matches!(mount.source, MountSource::Bind { .. })
             && volume::is_on_network_storage(&path).is_ok_and(|is_on_network| !is_on_network);
@@ -103,6 +109,8 @@ impl Engine {
             target: mount.target.clone(),
             is_anonymous: directory.is_anonymous,
             access,
+            is_nested_database,
+            may_become_exclusive: is_undecided && !is_nested_database,
             is_local_database,
             is_empty_volume,
             is_populated: directory.is_anonymous && self.volumes().is_populated(source),

@@ -35,6 +35,7 @@ mod lifecycle;
 mod links;
 mod logs;
 mod metrics;
+mod nested_database;
 mod network_service;
 mod networks;
 mod observation;

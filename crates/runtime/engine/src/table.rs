@@ -12,6 +12,7 @@ use container_config::restart::UserAction;
 use tokio::sync::{Notify, watch};
 
 use crate::lifecycle::{Lifecycle, LifecycleState};
+use crate::nested_database::OpenDatabases;
 use crate::record::{Origin, Record};
 use crate::task_restart::PendingRestart;
 use crate::{ContainerId, Error};
@@ -34,6 +35,7 @@ pub(crate) struct ContainerEntry {
     pub is_auto_remove_suspended: AtomicBool,
     /// Whether the container is that of a task which has to stop.
     pub is_stopping_task: AtomicBool,
+    pub open_databases: OpenDatabases,
     /// The end of the grace period of a task that has got its stop signal.
     pub stop_deadline: OnceLock<Instant>,
     /// The latest request to restart a task, until its runner takes it.
@@ -58,6 +60,7 @@ impl ContainerEntry {
             user_action: Mutex::default(),
             is_auto_remove_suspended: AtomicBool::new(false),
             is_stopping_task: AtomicBool::new(false),
+            open_databases: OpenDatabases::default(),
             stop_deadline: OnceLock::new(),
             pending_restart: watch::Sender::new(None),
             restart_interrupt: Notify::new(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
+use std::time::SystemTime;
 
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
@@ -29,6 +30,8 @@ pub struct TaskMount {
     pub read_only: bool,
     /// Set if the container runs or is paused.
     pub is_running: bool,
+    /// The last start of the container.
+    pub started_at: SystemTime,
 }
 
 impl Engine {
@@ -131,5 +134,6 @@ fn task_mount(record: &Record, mount: &Mount, sources: &[String]) -> Option<Task
         options,
         read_only: mount.read_only,
         is_running: false,
+        started_at: record.started_at.into(),
     })
 }

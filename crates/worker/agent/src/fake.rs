@@ -268,7 +268,7 @@ impl Runtime for FakeRuntime {
             container: "old".into(),
             volume: mount.source.clone(),
             is_writer: !mount.read_only,
-            is_exclusive: true,
+            database: crate::DatabaseUse::Whole,
             is_same_service: false,
             is_first_use: true,
             has_other_options: true,

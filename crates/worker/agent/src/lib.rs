@@ -60,8 +60,8 @@ pub use planned_restart::announce_restart;
 pub use reconnection::Reconnection;
 pub use restarter::{RestartOptions, RestartRequest, Restarter};
 pub use runtime::{
-    ContainerPhase, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream, Runtime,
-    StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
+    ContainerPhase, DatabaseUse, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream,
+    Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
 };
 pub use service_change::ServiceChange;
 pub use service_index::ServiceIndex;

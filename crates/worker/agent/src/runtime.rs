@@ -293,13 +293,24 @@ pub struct VolumeUser {
     /// The name of the volume, or the path on the host.
     pub volume: String,
     pub is_writer: bool,
-    /// Set if the new task can write to the very same directory, and that is exclusive.
-    pub is_exclusive: bool,
+    pub database: DatabaseUse,
     pub is_same_service: bool,
     /// Set if no container of the new task's service is known to have run on the volume.
     pub is_first_use: bool,
     /// Set if the new task has other mount options than the volume.
     pub has_other_options: bool,
+}
+
+/// Whether a [`VolumeUser`] has a database in the very directory to which the new task can write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DatabaseUse {
+    None,
+    /// It has only just started, and may be about to open one.
+    Pending,
+    /// It has one open below the top of the directory, which other programs may share.
+    Nested,
+    /// The whole directory is exclusive.
+    Whole,
 }
 
 /// The lifecycle phase of a container.

@@ -101,14 +101,14 @@ impl VolumeGate {
     fn wait_reason<'a>(
         &self,
         assignment: &TaskAssignment,
-        decide: impl FnOnce(AssignedTask, &AssignedTasks) -> Option<Wait<'a>>,
+        decide: impl FnOnce(&AssignedTask, &AssignedTasks) -> Option<Wait<'a>>,
     ) -> Option<String> {
         let tasks = self.tasks.borrow();
         // Its replacement may have passed already.
         let Some(own) = tasks.get(&assignment.task.id).filter(|own| own.is_desired) else {
             return Some("is about to stop".to_owned());
         };
-        Some(match decide(*own, &tasks)? {
+        Some(match decide(own, &tasks)? {
             Wait::Stopping(user) => {
                 format!(
                     "waits until {} has stopped, which still uses {}",
@@ -116,9 +116,13 @@ impl VolumeGate {
                     describe_binding(&user.volume)
                 )
             }
+            Wait::Starting(user) => format!(
+                "waits a moment for the start of {}, which also writes to {}",
+                user.container,
+                describe_binding(&user.volume)
+            ),
             Wait::Server(user) => format!(
-                "waits while {} runs the database in {}: keep one server, or declare a sidecar with --accept-risk \
-                 two-writers",
+                "waits while {} runs the database in {}: keep one server; a sidecar can mount it read-only",
                 user.container,
                 describe_binding(&user.volume)
             ),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use agent::VolumeUser;
+use agent::{DatabaseUse, VolumeUser};
 use engine::{DataMount, Engine, TaskMount};
 use engine_json::container::SERVICE_LABEL;
 use model::{Labels, MountReport, Task, TaskId, VolumeAccess};
@@ -18,6 +18,10 @@ pub const SCAN_PAUSE_FACTOR: u32 = 200;
 pub const SCAN_PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Bounds each list of a report, which managers store in the task. An image may have any number of volumes.
 pub const TARGETS_MAX: usize = 16;
+/// The time that the first task of a service on a directory gets to create a database, before a second replica starts.
+const DATABASE_CREATION_TIME: Duration = Duration::from_secs(2);
+/// The time that a task gets to open a database whose files exist. They may be a backup, so the wait has to end.
+const DATABASE_OPENING_TIME: Duration = Duration::from_secs(15);
 
 /// Returns the report on these mounts, or `None` if it would be empty.
 pub fn report(mounts: &[DataMount], written: &[String], last: Option<&MountReport>) -> Option<MountReport> {
@@ -26,6 +30,7 @@ pub fn report(mounts: &[DataMount], written: &[String], last: Option<&MountRepor
     };
     let report = MountReport {
         exclusive: targets(&|mount| mount.access == VolumeAccess::Exclusive),
+        nested_databases: targets(&|mount| mount.is_nested_database),
         anonymous: targets(&|mount| mount.is_anonymous),
         written: targets(&|mount| mount.is_anonymous && written.contains(&mount.target)),
         local_databases: targets(&|mount| mount.is_local_database),
@@ -74,32 +79,69 @@ pub async fn wait_for_change(
 pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labels>) -> Vec<VolumeUser> {
     let own = engine.data_mounts(&container_id(task.id)).await;
     let sources: Vec<String> = volumes.keys().chain(own.iter().map(|mount| &mount.source)).cloned().collect();
-    let (all, service) = (engine.started_task_mounts(&sources), task.service.to_string());
+    let (mut all, service) = (engine.started_task_mounts(&sources), task.service.to_string());
+    all.sort_by_key(|mount| mount.started_at);
     let is_of_service = |mount: &TaskMount| mount.labels.get(SERVICE_LABEL) == Some(&service);
-    // Only the image, target or declaration of another service may show the database. One of its tasks is examined.
-    let mut examined = BTreeMap::from([(Some(&service), Vec::new())]);
+    // The oldest task of a service stands for all, since a later one would not have started beside its database.
+    let mut examined: BTreeMap<_, DatabaseUse> = BTreeMap::new();
     let mut users = Vec::new();
     for other in all.iter().filter(|mount| mount.is_running) {
         let Some(id) = other.labels.get(TASK_LABEL).and_then(|id| id.parse().ok()) else { continue };
-        let other_service = other.labels.get(SERVICE_LABEL);
-        let of_other = match examined.remove(&other_service) {
-            Some(mounts) => mounts,
-            None => engine.data_mounts(&container_id(id)).await,
+        let key = (other.labels.get(SERVICE_LABEL), &other.source, &other.subpath);
+        let database = match (examined.get(&key).copied(), find_same(&own, other)) {
+            (Some(database), _) => database,
+            (None, None) => DatabaseUse::None,
+            (None, Some(own)) => {
+                let of_other = engine.data_mounts(&container_id(id)).await;
+                database_use(own, find_same(&of_other, other), other, &all).await
+            }
         };
-        let is_same = |mount: &DataMount| mount.source == other.source && mount.subpath == other.subpath;
-        let has_database =
-            own.iter().chain(&of_other).any(|it| is_same(it) && it.access == VolumeAccess::Exclusive);
-        examined.insert(other_service, of_other);
+        examined.insert(key, database);
         users.push(VolumeUser {
             task: id,
             container: other.container.clone(),
             volume: other.source.clone(),
             is_writer: !other.read_only,
-            is_exclusive: has_database && own.iter().any(is_same),
+            database,
             is_same_service: is_of_service(other),
             has_other_options: volumes.get(&other.source).is_some_and(|options| *options != other.options),
             is_first_use: !all.iter().any(|mount| is_of_service(mount) && mount.source == other.source),
         });
     }
     users
+}
+
+fn find_same<'a>(mounts: &'a [DataMount], other: &TaskMount) -> Option<&'a DataMount> {
+    let same = mounts.iter().filter(|mount| mount.source == other.source && mount.subpath == other.subpath);
+    same.max_by_key(|mount| mount.access == VolumeAccess::Exclusive)
+}
+
+/// Tells whether a directory has a database. Only the image, target or declaration of the other task may show that.
+async fn database_use(
+    own: &DataMount,
+    of_other: Option<&DataMount>,
+    other: &TaskMount,
+    all: &[TaskMount],
+) -> DatabaseUse {
+    let is_whole = |mount: &DataMount| mount.access == VolumeAccess::Exclusive && !mount.is_nested_database;
+    if is_whole(own) || of_other.is_some_and(is_whole) {
+        return DatabaseUse::Whole;
+    }
+    let Some(of_other) = of_other else { return DatabaseUse::None };
+    if of_other.is_nested_database {
+        return DatabaseUse::Nested;
+    }
+    // After a step of the clock, a start may lie in the future.
+    let is_younger =
+        |mount: &TaskMount, time: Duration| mount.started_at.elapsed().is_ok_and(|age| age < time);
+    let mut of_service = all.iter().filter(|mount| {
+        mount.source == other.source && mount.labels.get(SERVICE_LABEL) == other.labels.get(SERVICE_LABEL)
+    });
+    let is_first_start = of_service.all(|mount| is_younger(mount, DATABASE_CREATION_TIME));
+    let may_open = of_other.may_become_exclusive && is_younger(other, DATABASE_OPENING_TIME);
+    if may_open && (is_first_start || of_other.has_database_files().await) {
+        DatabaseUse::Pending
+    } else {
+        DatabaseUse::None
+    }
 }

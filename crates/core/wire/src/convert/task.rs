@@ -14,7 +14,7 @@ use crate::{Error, pb};
 messages! {
     Inheritance { hostname_id, anonymous_node }
     MountReport {
-        exclusive, anonymous, written, local_databases, empty, populated, sqlite, has_unchanged_databases,
+        exclusive, nested_databases, anonymous, written, local_databases, empty, populated, sqlite, has_unchanged_databases,
         written_directories,
     }
     NodeFailures { node, count, last_at }

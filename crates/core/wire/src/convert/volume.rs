@@ -9,7 +9,7 @@ use crate::field::{convert_list, convert_required, to_messages};
 use crate::{Error, pb};
 
 messages! {
-    BoundDatabase { slot, location, target, hostname_id }
+    BoundDatabase { slot, location, target, hostname_id, is_nested }
     TaskVolume { name, id }
     PastRestore { at, saved_at, former_copy }
 }

@@ -54,6 +54,7 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
                 location: "data/db".into(),
                 target: "/db".into(),
                 hostname_id,
+                is_nested: true,
             })),
             adoption: last_task.map(|_| adoption()),
             is_written: last_task.is_some(),

@@ -82,7 +82,7 @@ impl Copies {
             container: user.container.clone(),
             volume: volume.clone(),
             is_writer: true,
-            is_exclusive: user.is_exclusive(),
+            database: if user.is_exclusive() { agent::DatabaseUse::Whole } else { agent::DatabaseUse::None },
             is_same_service: user.service == service,
             is_first_use: true,
             has_other_options: true,

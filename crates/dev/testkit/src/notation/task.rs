@@ -42,6 +42,7 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("cause", name) => task.status.cause = Some(value::end_cause(name)),
             ("err", text) => task.status.err = text.replace('_', " ").into(),
             ("exclusive", target) => mount_report(&mut task).exclusive.push(target.to_owned()),
+            ("nested", target) => mount_report(&mut task).nested_databases.push(target.to_owned()),
             ("anonymous", target) => mount_report(&mut task).anonymous.push(target.to_owned()),
             ("written", target) => mount_report(&mut task).written.push(target.to_owned()),
             ("local_databases", target) => mount_report(&mut task).local_databases.push(target.to_owned()),

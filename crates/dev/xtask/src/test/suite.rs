@@ -21,6 +21,7 @@ const LONG: &[&str] = &[
     "operate::upgrade::upgrade_and_rollback",
     "swarm::swarm_import::switch::database_survives_killed",
     "operate::planned_restart::single_manager",
+    "storage::database_layouts::all_layouts",
     "storage::postgres_faults::",
     "operate::provisioning::lost_server",
     "operate::provisioning::servers_become",

@@ -147,6 +147,55 @@ fn second_server_is_refused_only_on_a_database() {
 }
 
 #[test]
+fn nested_database_refuses_only_its_own_program() {
+    let view = two_nodes("db volume=data image=baserow : 1→a running exclusive=/data nested=/data");
+    for (words, expected) in [
+        ("db x2 volume=data image=baserow", "two-writers"),
+        ("renamed volume=data image=baserow:2", "two-writers"),
+        ("web x2 volume=data image=nginx", ""),
+        ("worker volume=data image=baserow args=celery", ""),
+    ] {
+        assert_eq!(new_risks(&view, words), expected, "{words}");
+    }
+}
+
+#[test]
+fn init_container_is_no_second_server() {
+    let init = "init volume=data image=redis restart=failure args=chown,redis,/data";
+    let db = "db volume=data image=redis restart=failure";
+    let script = "db volume=data image=redis restart=failure args=start.sh";
+    for (state, words, expected) in [
+        (db, init, ""),
+        (init, db, ""),
+        (script, init, ""),
+        (db, "sidecar volume=data args=chown,redis,/data", "two-writers"),
+        (db, "renamed volume=data image=redis restart=failure", "two-writers"),
+        (db, "renamed volume=data restart=none args=sh,-c,chown,1,.;redis-server", "two-writers"),
+        (script, "renamed volume=data restart=failure args=start.sh", "two-writers"),
+    ] {
+        assert_eq!(new_risks(&two_nodes(state), words), expected, "{state}: {words}");
+    }
+}
+
+#[test]
+fn diagnosis_reports_neither_a_completed_service_nor_the_running_database() {
+    let facts = RiskFacts { is_diagnosis: true, ..RiskFacts::default() };
+    for (state, expected) in [("complete", &[][..]), ("ready", &["agent"])] {
+        let view = two_nodes(&format!(
+            "agent volume=data : 1→a {state} exclusive=/data
+             db volume=data args=start.sh : 1→a running exclusive=/data
+             bound data a:x=db.1+agent.1"
+        ));
+
+        let reported = view.services().filter(|it| {
+            safety::risks(&view, &it.spec, &facts).iter().any(|open| open.finding.risk == Risk::TwoWriters)
+        });
+
+        assert_eq!(Vec::from_iter(reported.map(|it| it.spec.name.as_str())), expected, "{state}");
+    }
+}
+
+#[test]
 fn acceptance_for_a_stack_leaves_its_database_protected() {
     let view = two_nodes(
         "db volume=data image=redis order=start-first | agent volume=data | web x2 volume=files | other volume=own",
@@ -480,6 +529,7 @@ fn with_bound_database(name: &str, state: &str) -> store::View {
         location: name.into(),
         target: "/data".into(),
         hostname_id,
+        is_nested: false,
     });
     view.apply_unchecked(&Change::Put(binding.into()));
     view

@@ -1,8 +1,8 @@
 //! The writers of a volume or host directory: one server if it is exclusive, and otherwise any number.
 
 use model::{
-    Mode, Mount, MountKind, Node, Risk, RiskFinding, Service, ServiceSpec, Task, UpdateOrder, VolumeAccess,
-    VolumeBinding, describe_binding,
+    Mode, Mount, MountKind, Node, Risk, RiskFinding, Service, ServiceSpec, Task, TaskState, UpdateOrder,
+    VolumeAccess, VolumeBinding, describe_binding,
 };
 use store::View;
 
@@ -43,16 +43,18 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             };
             add(format!("several replicas write to the database in {name}"), remedy, is_new);
         }
-        for other in directory.other_servers() {
+        for other in directory.second_servers() {
             // A sidecar and its database may be stopped and started again.
             let are_databases = directory.is_database_of(spec) && directory.is_database_of(other);
             let is_new = former.is_none_or(|it| replicas_max(it) == 0 && are_databases);
             let sidecar = if directory.is_sidecar_of(other) { &spec.name } else { &other.name };
-            if is_new || facts.is_diagnosis && *sidecar == spec.name {
+            let have_work = !directory.has_completed(spec) && !directory.has_completed(other);
+            if is_new || facts.is_diagnosis && *sidecar == spec.name && have_work {
+                // It names no service, since the rank of a sidecar is a guess.
                 let remedy = format!(
-                    "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} runs \
-                     once, make it a replicated-job; if it is a sidecar, make its mount read-only, or give \
-                     {sidecar}, and not the database, the label {}=two-writers",
+                    "after a rename, remove the former service, as with `stack deploy --prune`; make a service that \
+                     runs once a replicated-job; give a sidecar that starts no database a read-only mount, or the \
+                     label {}=two-writers",
                     label::ACCEPT_RISKS.name
                 );
                 add(format!("service {} also writes to the database in {name}", other.name), &remedy, is_new);
@@ -66,7 +68,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
 /// services of the stack. A database keeps its protection unless its own tasks are the writers.
 pub fn is_second_writer(view: &View, spec: &ServiceSpec) -> bool {
     Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive).any(|it| {
-        it.has_several_replicas(spec) || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
+        it.has_several_replicas(spec) || it.second_servers().into_iter().any(|other| it.is_sidecar_of(other))
     })
 }
 
@@ -74,7 +76,7 @@ pub fn is_second_writer(view: &View, spec: &ServiceSpec) -> bool {
 /// stack. An acceptance for the whole stack does not cover that pair.
 pub fn former_server(view: &View, spec: &ServiceSpec, deployed: &[String]) -> Option<String> {
     Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive).find_map(|it| {
-        let mut others = it.other_servers().into_iter().filter(|other| !deployed.contains(&other.name));
+        let mut others = it.second_servers().into_iter().filter(|other| !deployed.contains(&other.name));
         let former = others.find(|other| other.stack() == spec.stack() || it.is_database_of(spec))?;
         Some(former.name.clone())
     })
@@ -167,6 +169,24 @@ impl<'a> Directory<'a> {
     }
 
     fn is_exclusive(&self) -> bool {
+        self.is_exclusive_for_all() || self.has_nested_database()
+    }
+
+    /// Returns `true` if the service, or another with its program, has had a database open below the top.
+    fn has_nested_database(&self) -> bool {
+        let servers = self.users.iter().filter(|user| self.has_same_program(user.requested_spec()));
+        let mut tasks = servers.flat_map(|user| self.view.tasks_of_service(user.id));
+        self.declared() != Some(VolumeAccess::Shared)
+            && tasks.any(|task| {
+                task.status.mounts.iter().flat_map(|it| &it.nested_databases).any(|it| self.is_at(task, it))
+            })
+    }
+
+    fn has_same_program(&self, other: &ServiceSpec) -> bool {
+        other.name == self.spec.name || other.task.container.program() == self.spec.task.container.program()
+    }
+
+    fn is_exclusive_for_all(&self) -> bool {
         let is_known_to = |user: &&Service| {
             self.is_database_of(user.requested_spec())
                 || self.view.tasks_of_service(user.id).any(|task| self.is_reported_by(task))
@@ -179,8 +199,8 @@ impl<'a> Directory<'a> {
     fn was_database(&self) -> bool {
         let mut databases = self.binding().into_iter().flat_map(|binding| &binding.databases);
         let mut tasks = self.users.iter().flat_map(|user| self.view.tasks_of_service(user.id));
-        databases.any(|it| Some(&it.location) == self.mount.location().as_ref())
-            && !tasks.any(|task| task.status.state == model::TaskState::Running)
+        databases.any(|it| !it.is_nested && Some(&it.location) == self.mount.location().as_ref())
+            && !tasks.any(|task| task.status.state == TaskState::Running)
     }
 
     fn is_database_of(&self, spec: &ServiceSpec) -> bool {
@@ -189,10 +209,29 @@ impl<'a> Directory<'a> {
     }
 
     fn is_reported_by(&self, task: &Task) -> bool {
-        task.status.mounts.iter().flat_map(|report| &report.exclusive).any(|target| {
-            let mount = self.view.template(task.template_id()).and_then(|template| template.mount_at(target));
-            mount.is_some_and(|mount| mount.is_same_directory(self.mount))
-        })
+        let Some(report) = &task.status.mounts else { return false };
+        report
+            .exclusive
+            .iter()
+            .any(|target| !report.nested_databases.contains(target) && self.is_at(task, target))
+    }
+
+    fn is_at(&self, task: &Task, target: &str) -> bool {
+        let mount = self.view.template(task.template_id()).and_then(|template| template.mount_at(target));
+        mount.is_some_and(|mount| mount.is_same_directory(self.mount))
+    }
+
+    fn has_task_in(&self, spec: &ServiceSpec, state: TaskState) -> bool {
+        let service = self.view.service_by_name(&spec.name);
+        service.is_some_and(|it| self.view.tasks_of_service(it.id).any(|task| task.status.state == state))
+    }
+
+    /// Returns `true` if a service has exited with 0, and has not started again.
+    fn has_completed(&self, spec: &ServiceSpec) -> bool {
+        let service = self.view.service_by_name(&spec.name);
+        let mut tasks = service.into_iter().flat_map(|it| self.view.tasks_of_service(it.id));
+        self.has_task_in(spec, TaskState::Complete)
+            && tasks.all(|task| task.status.state > TaskState::Running)
     }
 
     fn is_written_by(&self, spec: &ServiceSpec) -> bool {
@@ -225,18 +264,26 @@ impl<'a> Directory<'a> {
         others
     }
 
-    /// The server of two writers is the one whose spec shows the database, that depends on fewer services, that runs
-    /// the command of its image, or else the older one.
+    /// Returns those that may start the database too. The node decides likewise.
+    fn second_servers(&self) -> Vec<&'a ServiceSpec> {
+        let excludes_all = self.is_exclusive_for_all() && !self.spec.task.is_init_container();
+        let mut others = self.other_servers();
+        others
+            .retain(|other| self.has_same_program(other) || excludes_all && !other.task.is_init_container());
+        others
+    }
+
+    /// The server of two writers is the one whose spec shows the database, that runs, whose
+    /// command may start a database, that depends on fewer services, or else the older one.
     fn is_sidecar_of(&self, other: &ServiceSpec) -> bool {
         let rank = |spec: &ServiceSpec| {
             let stored = self.users.iter().find(|user| user.spec.name == spec.name);
             let is_database =
                 self.is_database_of(spec) || stored.is_some_and(|it| self.is_database_of(&it.spec));
-            let container = &spec.task.container;
-            let has_command = !container.command.is_empty()
-                || container.args.first().is_some_and(|it| !it.starts_with('-'));
+            let is_running = self.has_task_in(spec, TaskState::Running);
+            let has_other_command = !spec.task.container.may_start_database();
             let age = (stored.is_none(), stored.map(|it| it.meta.created_at), spec.name.clone());
-            (!is_database, spec.labels.extensions().dependencies.len(), has_command, age)
+            (!is_database, !is_running, has_other_command, spec.labels.extensions().dependencies.len(), age)
         };
         rank(self.spec) > rank(other)
     }

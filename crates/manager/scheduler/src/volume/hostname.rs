@@ -26,6 +26,7 @@ pub(super) fn record(bindings: &mut Bindings<'_>, spec: &ServiceSpec, task: &Tas
                 location,
                 target: target.clone(),
                 hostname_id,
+                is_nested: report.nested_databases.contains(target),
             });
         }
     }

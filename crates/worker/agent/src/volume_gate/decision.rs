@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 
 use model::{Task, TaskId, TaskState, TaskTemplate};
 
-use crate::runtime::VolumeUser;
+use crate::runtime::{DatabaseUse, VolumeUser};
 
 /// The tasks of a node, without those that are removed with their service or slot.
 pub(super) type AssignedTasks = BTreeMap<TaskId, AssignedTask>;
 
 /// What the decision needs of an assignment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AssignedTask {
     pub is_desired: bool,
     /// Set unless it belongs to a job or to a declared sidecar.
     is_server: bool,
+    is_init_container: bool,
+    program: Vec<String>,
     excludes_other_servers: bool,
 }
 
@@ -24,13 +26,23 @@ impl AssignedTask {
         (task.desired_state != TaskState::Remove).then(|| Self {
             is_desired: !task.desired_state.is_stop(),
             is_server: !task.is_job && !is_sidecar,
+            is_init_container: template.is_some_and(|it| it.task.is_init_container()),
+            program: template.map(|it| it.task.container.program()).unwrap_or_default(),
             excludes_other_servers: template.is_some_and(|it| it.excludes_other_servers),
         })
     }
 
-    /// Returns `true` if this task must not start beside the other one on an exclusive directory.
-    fn excludes(self, other: Self, user: &VolumeUser) -> bool {
-        (self.is_server && other.is_server)
+    /// Returns `true` if this task must not start beside the other one.
+    fn excludes(&self, other: &Self, user: &VolumeUser) -> bool {
+        let is_same_program = user.is_same_service || self.program == other.program;
+        let has_init_container = self.is_init_container || other.is_init_container;
+        let may_serve_same_database = match user.database {
+            DatabaseUse::None => false,
+            DatabaseUse::Pending | DatabaseUse::Nested => is_same_program,
+            DatabaseUse::Whole => is_same_program || !has_init_container,
+        };
+        may_serve_same_database
+            && (self.is_server && other.is_server)
             && (user.is_same_service || self.excludes_other_servers || other.excludes_other_servers)
     }
 }
@@ -40,22 +52,25 @@ impl AssignedTask {
 pub(super) enum Wait<'a> {
     /// This user is about to stop.
     Stopping(&'a VolumeUser),
+    /// This user may be about to open a database.
+    Starting(&'a VolumeUser),
     /// This user is the server of an exclusive directory.
     Server(&'a VolumeUser),
 }
 
 /// Returns what the start of a task waits for.
 pub(super) fn before_start<'a>(
-    own: AssignedTask,
+    own: &AssignedTask,
     tasks: &AssignedTasks,
     users: &'a [VolumeUser],
 ) -> Option<Wait<'a>> {
     for user in users.iter().filter(|user| user.is_writer) {
+        let has_database = matches!(user.database, DatabaseUse::Nested | DatabaseUse::Whole);
         match tasks.get(&user.task).filter(|other| other.is_desired) {
-            Some(other) if user.is_exclusive && own.excludes(*other, user) => {
-                return Some(Wait::Server(user));
+            Some(other) if own.excludes(other, user) => {
+                return Some(if has_database { Wait::Server(user) } else { Wait::Starting(user) });
             }
-            None if user.is_exclusive || may_replace(user, tasks, users) => {
+            None if has_database || may_replace(user, tasks, users) => {
                 return Some(Wait::Stopping(user));
             }
             Some(_) | None => {}
@@ -87,6 +102,10 @@ mod tests {
         AssignedTask {
             is_desired: !words.contains("stopping"),
             is_server: !words.contains("job"),
+            is_init_container: words.contains("init"),
+            program: vec![
+                if words.contains("chown") || words.contains("web") { "other" } else { "db" }.to_owned(),
+            ],
             excludes_other_servers: !words.contains("older"),
         }
     }
@@ -103,15 +122,21 @@ mod tests {
                 container: words.to_owned(),
                 volume: "data".to_owned(),
                 is_writer: !words.contains("reader"),
-                is_exclusive: own.contains("exclusive"),
+                database: match own.split(' ').next() {
+                    Some("exclusive") => DatabaseUse::Whole,
+                    Some("nested") => DatabaseUse::Nested,
+                    Some("pending") => DatabaseUse::Pending,
+                    _ => DatabaseUse::None,
+                },
                 is_same_service: words.contains("replica"),
                 is_first_use: own.contains("first"),
                 has_other_options: false,
             });
         }
-        match before_start(assigned(own), &tasks, &users) {
+        match before_start(&assigned(own), &tasks, &users) {
             None => "starts",
             Some(Wait::Stopping(_)) => "waits",
+            Some(Wait::Starting(_)) => "waits a moment",
             Some(Wait::Server(_)) => "second server",
         }
     }
@@ -132,6 +157,22 @@ mod tests {
     }
 
     #[test]
+    fn nested_database_excludes_only_its_own_program() {
+        for (own, others, expected) in [
+            ("nested", "replica", "second server"),
+            ("nested", "renamed", "second server"),
+            ("nested", "removed", "waits"),
+            ("nested web", "server", "starts"),
+            ("nested job", "server", "starts"),
+            ("pending", "replica", "waits a moment"),
+            ("pending web", "server", "starts"),
+            ("pending job", "job replica", "starts"),
+        ] {
+            assert_eq!(decide(own, others), expected, "{own} beside {others}");
+        }
+    }
+
+    #[test]
     fn exclusive_directory_has_one_server() {
         for (own, others, expected) in [
             ("", "renamed", "second server"),
@@ -143,6 +184,11 @@ mod tests {
             ("job", "server", "starts"),
             ("", "job, reader, stopping reader", "starts"),
             ("", "stopping job", "waits"),
+            ("web", "server", "second server"),
+            ("init chown", "server", "starts"),
+            ("", "init chown", "starts"),
+            ("init", "init renamed", "second server"),
+            ("init chown", "init replica", "second server"),
         ] {
             assert_eq!(decide(&format!("exclusive {own}"), others), expected, "{own} beside {others}");
         }
