@@ -106,7 +106,15 @@ impl Control {
     ) -> Result<Option<String>, Error> {
         let view = self.linearizable_view().await?;
         let (subject, host) = (model::describe_binding(name), node_name(&view, node));
+        let check_unused = |view: &View| match volume_removal::users_of(view, name, node) {
+            Some(services) if used == UsedVolume::Refuse => Err(refusal(Volume::refusal(name, &services))),
+            Some(_) | None => Ok(()),
+        };
         if !view.is_node_up(node) {
+            // A node that is only down may return with the data.
+            if view.node(node).is_some() {
+                check_unused(&view)?;
+            }
             self.forget_copy(name, node).await?;
             return Ok(Some(format!(
                 "node {host} is down or removed, so the files of {subject} stay on its host"
@@ -119,11 +127,7 @@ impl Control {
         loop {
             let view = self.linearizable_view().await?;
             safety::check_idle(&view, name)?;
-            if used == UsedVolume::Refuse
-                && let Some(services) = volume_removal::users_of(&view, name, node)
-            {
-                return Err(refusal(Volume::refusal(name, &services)));
-            }
+            check_unused(&view)?;
             let Some(status) = nodes.status(node, name).await? else {
                 return self.forget_copy(name, node).await.map(|()| None);
             };
