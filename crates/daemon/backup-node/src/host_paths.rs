@@ -21,6 +21,15 @@ pub(crate) async fn labels(volume: &SaveVolume) -> Result<BTreeMap<String, Strin
     {
         return Err(open(io::Error::other("it contains the backup target")));
     }
+    if let Some(id) = volume.directory_id.as_deref().map(parse_id).transpose()? {
+        let path = path.clone();
+        let has_data = tokio::task::spawn_blocking(move || volume::host_directory::has_data_of(&path, id));
+        if !has_data.await.unwrap_or(false) {
+            return Err(open(io::Error::other(
+                "it lacks the data of its replica: its disk may not be mounted",
+            )));
+        }
+    }
     let is_file = tokio::fs::metadata(&path).await.map_err(open)?.is_file();
     Ok(is_file.then(|| (FILE_LABEL.to_owned(), "true".to_owned())).into_iter().collect())
 }

@@ -84,7 +84,17 @@ impl Attempt<'_> {
                 size_bytes: it.size_bytes,
                 fingerprint: it.fingerprint.clone(),
             });
-            volumes.push(SaveVolume { name: copy.name.clone(), id, repository, method, previous });
+            let binding = view.volume_binding(&copy.name).filter(|_| model::is_host_directory(&copy.name));
+            let directory_id =
+                binding.and_then(|it| it.copies.get(&copy.node)?.state.id()).map(|id| id.to_string());
+            volumes.push(SaveVolume {
+                name: copy.name.clone(),
+                id,
+                directory_id,
+                repository,
+                method,
+                previous,
+            });
         }
         Ok(SaveGroup { volumes, max_pause: group.max_pause(), tags: BTreeSet::new() })
     }

@@ -72,6 +72,9 @@ pub struct SaveVolume {
     pub name: String,
     /// The id that the copy must have.
     pub id: String,
+    /// The id of a host directory, with which its node tells the directory from the mount point of a missing disk.
+    #[serde(default)]
+    pub directory_id: Option<String>,
     pub repository: Repository,
     pub method: SaveMethod,
     /// The last snapshot of this copy, which is the result if it still exists and no file has changed.
