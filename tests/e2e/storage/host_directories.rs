@@ -20,7 +20,7 @@ fn replica_stays_with_its_written_directory_and_waits_for_its_disk() {
     let flags =
         format!("--stop-signal KILL --restart-delay 100ms --mount type=bind,source={path},target=/uploads");
     let service = Service::create(lab, "m1", "web", &format!("{flags} busybox sleep 1000"));
-    let node = service.wait_until_running(1).0[0].node.clone();
+    let node = service.wait_until_running(1).0.first().unwrap().node.clone();
     lab.docker("m1", "exec web.1 touch /uploads/photo").success();
     eventually_prints(&[&path, "bound"], || lab.drover("m1", "volume ls --all-nodes"));
     let wait_without_disk = || {
@@ -37,7 +37,7 @@ fn replica_stays_with_its_written_directory_and_waits_for_its_disk() {
         lab.drover("m1", "service why web")
     });
     lab.drover("m1", &format!("node update --availability active {node}")).success();
-    assert_eq!(service.wait_until_running(1).0[0].node, node);
+    assert_eq!(service.wait_until_running(1).0.first().unwrap().node, node);
 
     wait_without_disk();
     lab.sh(&node, &format!("mount --bind {disk} {path}")).success();

@@ -82,6 +82,6 @@ fn can_stay(view: &View, service: &Service, task: &Task) -> bool {
     let mut nodes =
         directories.iter().filter_map(|path| view.volume_binding(path)?.node_of(&service.spec.name, slot));
     (node_loss::loss_of(view, task).is_none() || graceful_drain::is_draining(view, task))
-        && task.volumes.iter().all(is_bound_here)
+        && task.volumes.iter().filter(|it| !model::is_host_directory(&it.name)).all(is_bound_here)
         && nodes.all(|node| Some(node) == task.node)
 }

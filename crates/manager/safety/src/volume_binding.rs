@@ -17,6 +17,9 @@ pub fn bind(
     from: Option<NodeId>,
     force: bool,
 ) -> Result<(Vec<Change>, Vec<String>), Error> {
+    if from.is_none_or(|from| from == target.id) && waiting_tasks(view, name, target).next().is_some() {
+        return accept_directory(view, name, target, force);
+    }
     let volume = target.volume(name);
     let has_options = |node: &Node| node.volume(name).is_some_and(|volume| !volume.is_local());
     let is_new = volume.is_none() && view.volume_binding(name).is_none();
@@ -39,7 +42,7 @@ pub fn bind(
     let source = find_bound(view, &binding, from, target)?;
     let is_lost = binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target));
     if source == Some(target.id) && !is_lost {
-        return accept_directory(view, binding, target, force);
+        return Ok((Vec::new(), Vec::new()));
     }
     source.map_or(Ok(()), |source| check_unused(view, name, source))?;
     let losses = losses(view, &binding, source, target);
@@ -62,31 +65,34 @@ pub fn bind(
 /// Lets the tasks that wait for the data of a host directory start with what its node has there now.
 fn accept_directory(
     view: &View,
-    mut binding: VolumeBinding,
+    path: &str,
     node: &Node,
     force: bool,
 ) -> Result<(Vec<Change>, Vec<String>), Error> {
-    let path = binding.name.clone();
-    let mut changes = Vec::new();
-    for task in tasks_using(view, &path, node.id).filter(|task| waits_for_directory(task, &path)) {
-        let mut task = Task::clone(task);
-        task.volumes.iter_mut().filter(|volume| volume.name == path).for_each(|volume| volume.id = None);
-        changes.push(Change::Put(task.into()));
-    }
-    if changes.is_empty() {
-        return Ok((Vec::new(), Vec::new()));
-    }
     let loss = format!("the data is left behind that directory {path} on node {} no longer has", node.name());
     if !force {
         return Err(Error::Refused(format!("binding directory {path} again needs --force: {loss}")));
     }
-    binding.rebind(node.id, node.id, CopyState::Created(None));
-    changes.push(Change::Put(binding.into()));
+    check_idle(view, path)?;
+    let mut changes = Vec::new();
+    for task in waiting_tasks(view, path, node) {
+        let mut task = Task::clone(task);
+        task.volumes.iter_mut().filter(|volume| volume.name == path).for_each(|volume| volume.id = None);
+        changes.push(Change::Put(task.into()));
+    }
+    if let Some(binding) = view.volume_binding(path).filter(|it| it.copies.contains_key(&node.id)) {
+        let mut binding = VolumeBinding::clone(binding);
+        binding.rebind(node.id, node.id, CopyState::Created(None));
+        changes.push(Change::Put(binding.into()));
+    }
     Ok((changes, vec![loss]))
 }
 
-fn waits_for_directory(task: &Task, name: &str) -> bool {
-    matches!(task.status.err.detail(), Some(ErrorDetail::MissingDirectoryData { path }) if path == name)
+fn waiting_tasks<'a>(view: &'a View, name: &'a str, node: &Node) -> impl Iterator<Item = &'a Arc<Task>> {
+    view.tasks_on_node(node.id).filter(move |task| {
+        let detail = task.status.err.detail();
+        task.is_live() && matches!(detail, Some(ErrorDetail::MissingDirectoryData { path }) if path == name)
+    })
 }
 
 /// Returns the node of the bound copy whose replicas are meant, if there is one.

@@ -289,7 +289,8 @@ impl<'a> Pass<'a> {
 
     fn assign_to(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Task, node: NodeId) {
         let has_volumes = spec.mounts().any(Mount::can_bind_replica);
-        let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
+        let mut volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
+        self.add_directories_of_predecessor(spec, task, node, &mut volumes);
         let generic = self.named_resources.assign(self.view, node, spec);
         self.node_set.add_names(node, &generic);
         let message = self.assigned_message.clone();
@@ -309,8 +310,9 @@ impl<'a> Pass<'a> {
                     self.node_set.add_names(node, &generic);
                     let message = self.confirmed_message.clone();
                     // The tasks of global services have no slots, and so no bindings.
-                    let volumes =
+                    let mut volumes =
                         if task.slot == 0 { Vec::new() } else { self.bind(group, spec, task, node) };
+                    self.add_directories_of_predecessor(spec, task, node, &mut volumes);
                     let decision = Decision::Assign { node, generic, volumes, message };
                     self.decisions.push((TaskKey::of(task), decision));
                 }

@@ -9,6 +9,7 @@ mod location;
 mod names;
 mod reconciliation;
 
+pub(crate) use adoption::last_started;
 pub(crate) use bindings::Bindings;
 pub(crate) use cutover::awaited_cutover;
 pub use cutover::{users_of_copy, uses_original};

@@ -47,17 +47,21 @@ pub async fn wait_until_written(
     }
 }
 
-/// Returns the paths that may bind the replica and are not reported yet. A database binds it also in a system path.
+/// Returns the paths that may bind the replica and are not reported yet. That of a database always counts.
 fn unwritten<'a>(assignment: &'a TaskAssignment, last: Option<&MountReport>) -> Vec<&'a str> {
     let is_reported =
         |path: &str| last.is_some_and(|it| it.written_directories.iter().any(|it| it.name == path));
-    // Global services have no slots, and jobs only follow the services that they work for.
-    let may_bind = assignment.task.slot != 0 && !assignment.task.is_job;
+    // A global service has no slots to bind, and a job only follows the services that it works for.
+    let (has_slot, is_job) = (assignment.task.slot != 0, assignment.task.is_job);
     let paths = assignment.spec.mounts().filter_map(|mount| {
         let has_database = last.is_some_and(|report| report.is_exclusive(&mount.target));
-        if has_database { mount.host_directory() } else { mount.writable_host_directory() }
+        if has_database {
+            mount.host_directory()
+        } else {
+            mount.writable_host_directory().filter(|_| has_slot)
+        }
     });
-    paths.take(TARGETS_MAX).filter(|path| may_bind && !is_reported(path)).collect()
+    paths.take(TARGETS_MAX).filter(|path| !is_job && !is_reported(path)).collect()
 }
 
 /// Returns a bound directory of a task whose data is not at its path.

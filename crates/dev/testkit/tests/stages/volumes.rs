@@ -206,20 +206,36 @@ fn successor_must_find_the_written_directory_which_no_backup_saves() {
 }
 
 #[test]
-fn further_replicas_share_a_written_directory_while_its_node_has_room() {
-    for (settings, expected) in [("", "aa"), ("host=80:80", "ab")] {
-        let state = format!("cluster | app x2 bind=/data {settings} : 1→a running wrote=/data");
+fn directory_without_a_binding_of_its_own_is_checked_too() {
+    for service in [
+        "global where=node.hostname==a bind=/srv/db : 0→a running exclusive=/srv/db wrote=/srv/db",
+        "bind=/srv/db drover.host_directories=/srv : 1→a running wrote=/srv/db",
+    ] {
+        let failure = if service.starts_with("global") { "app.0 failed" } else { "app.1 failed" };
 
-        assert_eq!(nodes(&state, &[]), expected, "{settings}");
+        let cluster = run(&format!("cluster | app {service}"), &[failure, "pass 10s"]);
+
+        let expected = model::TaskVolume { name: "/srv/db".into(), id: Some(model::VolumeId::from_bits(1)) };
+        assert!(live_tasks(&cluster)[0].volumes.contains(&expected), "{service}");
     }
 }
 
 #[test]
-fn written_directory_binds_neither_spread_replicas_nor_unrelated_services() {
-    let spread = "cluster | app x2 bind=/logs : 1→a running wrote=/logs, 2→b running wrote=/logs";
+fn further_replicas_share_a_written_directory_while_its_node_has_room() {
+    for (settings, expected) in [("", "aa"), ("host=80:80", "ab")] {
+        let state = format!("cluster | app bind=/data {settings} : 1→a running wrote=/data");
+        let scaled = format!("service app x2 bind=/data {settings}");
+
+        assert_eq!(nodes(&state, &[&scaled]), expected, "{settings}");
+    }
+}
+
+#[test]
+fn written_directory_binds_neither_several_replicas_nor_unrelated_services() {
+    let several = "cluster | app x2 bind=/logs : 1→a running wrote=/logs, 2→a running wrote=/logs";
     let unrelated = "cluster | web bind=/logs : 1→a running wrote=/logs";
 
-    assert!(run(spread, &[]).view.volume_binding("/logs").is_none());
+    assert!(run(several, &[]).view.volume_binding("/logs").is_none());
     assert_eq!(nodes(unrelated, &["service app bind=/logs"]), "b");
     assert_eq!(nodes(unrelated, &["remove web", "service app bind=/logs"]), "a");
 }

@@ -1,18 +1,43 @@
-//! Lets a service grow beyond the node of a host directory that binds it only because it has written files there.
+//! The placement of tasks whose service has written files to host directories.
 
 use std::sync::Arc;
 
-use model::{Task, TaskTemplate};
+use model::{FormatVersion, Mount, NodeId, Task, TaskTemplate, TaskVolume};
 
 use super::Pass;
 use crate::group::TaskGroup;
 use crate::is_available;
 use crate::request::competes_for_room;
-use crate::volume::{Location, is_single_replica};
+use crate::volume::{Location, is_single_replica, last_started};
 
 impl<'a> Pass<'a> {
-    /// Assigns further replicas, for which that node has no room, to other nodes. They have no files yet, and are bound to the
-    /// directory of their own node. While the node is unavailable they wait, since they would serve in place of its replicas.
+    /// Lets the node also check the directories without a binding of their own that the last task has used there: those of a
+    /// global database, and those inside a listed directory.
+    pub(super) fn add_directories_of_predecessor(
+        &self,
+        spec: &TaskTemplate,
+        task: &Task,
+        node: NodeId,
+        volumes: &mut Vec<TaskVolume>,
+    ) {
+        let paths = Vec::from_iter(spec.mounts().filter_map(Mount::host_directory));
+        if paths.is_empty() || self.view.format() < FormatVersion::V7 {
+            return;
+        }
+        let of_slot =
+            self.view.tasks_on_node(node).filter(|it| it.service == task.service && it.slot == task.slot);
+        let last = last_started(of_slot).filter(|last| last.has_exclusive_mount() || !volumes.is_empty());
+        let Some(last) = last else { return };
+        let reported = last.status.mounts.iter().flat_map(|report| &report.written_directories);
+        for directory in reported.chain(&last.volumes).filter(|it| paths.contains(&it.name.as_str())) {
+            if volumes.iter().all(|volume| volume.name != directory.name) {
+                volumes.push(directory.clone());
+            }
+        }
+    }
+
+    /// Assigns further replicas to other nodes if that of a written directory has no room. They have no files yet, and are bound
+    /// to the directory of their own node. While the node is unavailable they wait, since they would serve in place of its replicas.
     pub(super) fn assign_without_written_directories(
         &mut self,
         group: &TaskGroup,

@@ -9,7 +9,7 @@ use model::{
 };
 use store::{Draft, Touched, View};
 
-use super::{Bindings, Replica, bound_volume_names, hostname};
+use super::{Bindings, Replica, bound_volume_names, hostname, is_single_replica};
 
 /// Binds each replica without a binding to the copy that its last task has used. No task changes.
 pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
@@ -45,7 +45,7 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
 }
 
 /// Returns the newest task of a slot that has been started.
-pub(super) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+pub(crate) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
     let was_started = |task: &&Arc<Task>| {
         task.running_since.is_some()
             || matches!(task.status.state, TaskState::Starting | TaskState::Running | TaskState::Complete)
@@ -115,17 +115,16 @@ fn adopt_databases(bindings: &mut Bindings<'_>, service: &Service, task: &Task) 
 
 /// Binds a replica to the host directories in which its task has written files, and records the ids of bound ones.
 ///
-/// Replicas that run on several nodes have separate files already, such as logs, and stay free to move.
+/// Several replicas that can spread over nodes have separate files, such as logs, and stay free to move.
 fn adopt_written_directories(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
     let view = bindings.view();
     let (node, replica) = (view.node(task.node?)?.id, Replica::of(service, task.slot));
-    if view.format() < FormatVersion::V7 || task.desired_state == TaskState::Remove {
+    // A user may have given up the directory of a node that is down.
+    if view.format() < FormatVersion::V7 || task.desired_state == TaskState::Remove || !view.is_node_up(node)
+    {
         return None;
     }
-    let is_on_one_node = || {
-        let mut others = view.tasks_of_service(service.id).filter(|it| it.is_live() && it.slot != task.slot);
-        others.all(|other| other.node.is_none_or(|other| other == node))
-    };
+    let has_one_copy = is_single_replica(service) || view.node_count() == 1;
     for TaskVolume { name: path, id } in &task.status.mounts.as_ref()?.written_directories {
         let binding = bindings.get(path);
         match binding.and_then(|binding| binding.node_of(replica.name(), replica.slot)) {
@@ -133,7 +132,7 @@ fn adopt_written_directories(bindings: &mut Bindings<'_>, service: &Service, tas
             Some(bound) if bound != node || task.status.state.is_terminal() => continue,
             Some(_) if binding?.copies[&node].state.id() == *id => continue,
             Some(_) => {}
-            None if is_unsaved_directory(view, service, path) && is_on_one_node() => {
+            None if is_unsaved_directory(view, service, path) && has_one_copy => {
                 bindings.bind(path, replica, node);
                 bindings.edit(path).is_written = true;
             }

@@ -66,7 +66,7 @@ fn next_state(
         && node.status.state == NodeState::Down
         && let Some(successor) = view.nodes().find(|other| node.has_rejoined_as(other))
     {
-        return Some((successor.id, CopyState::Created(None)));
+        return Some((successor.id, CopyState::Created(state.id())));
     }
     let next = match (state, node.volume(name)) {
         // A volume that was restored with its id is there, whatever was removed before.
