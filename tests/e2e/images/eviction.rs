@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::support::{Client, Lab, eventually, is_full_size};
 
-const COMPOSE: &str = "services: {web: {build: ., command: sleep 999, stop_signal: SIGKILL, \
+const COMPOSE: &str = "services: {web: {build: ., image: 'app:${VERSION}', command: sleep 999, stop_signal: SIGKILL, \
                        deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}}}";
 
 /// Each build leaves `size_mb` in its first stage, in a cache mount of its own, and in its image.
@@ -42,16 +42,19 @@ fn deployments_on_a_small_disk_succeed_and_the_last_can_be_rolled_back() {
     fs::write(dir.path().join("compose.yaml"), COMPOSE).unwrap();
     let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", dir.path().display()));
     let running_version = || sh("drover exec shop_web.1 cat /app/version").success();
+    fs::write(dir.path().join("Dockerfile"), "FROM busybox\nRUN touch /undeployed\n").unwrap();
+    sh("drover build -t undeployed:1 .").success();
 
     for version in 1..=deployments {
         fs::write(dir.path().join("Dockerfile"), dockerfile(version, size_mb)).unwrap();
-        sh("drover stack deploy --build -c compose.yaml shop").success();
+        sh(&format!("VERSION={version} drover stack deploy --build -c compose.yaml shop")).success();
     }
 
     if !is_full_size() {
         sh("drover service rollback --to 1 shop_web").fails_with(&["cannot be restored", "nearly full disk"]);
     }
     assert_eq!(running_version(), deployments.to_string());
+    sh("drover image inspect undeployed:1 && ! drover image inspect app:1").success();
     sh("drover stack rollback shop").success();
     eventually("the previous version runs", || {
         sh(&format!("drover exec shop_web.1 grep -x {} /app/version", deployments - 1)).into_result()

@@ -86,7 +86,7 @@ pub struct ImageNeeds {
     /// The images that stay.
     pub needed: BTreeSet<Digest>,
     pub old_revisions: BTreeSet<Digest>,
-    /// The complete tags by which only old revisions name their images. They do not protect these.
+    /// The complete tags with which only old or deleted revisions were deployed. They do not protect their images.
     pub old_tags: BTreeSet<String>,
 }
 
@@ -141,6 +141,24 @@ impl ImageStore {
     /// Returns `true` if the disk usage is above the high watermark.
     pub fn is_above(&self, watermark: Watermark) -> Result<bool, Error> {
         Ok(DiskUsage::measure(&self.inner.config.root)?.excess_bytes(watermark) > 0)
+    }
+
+    /// Records the local tags among the `tags` and `images` of revisions. Returns those of earlier calls too, since a
+    /// service keeps only its latest revisions.
+    pub fn record_deployed_tags(
+        &self,
+        tags: &BTreeSet<String>,
+        images: &BTreeSet<Digest>,
+    ) -> BTreeSet<String> {
+        let mut state = self.inner.lock_state();
+        let State { index, tag_times, .. } = &mut *state;
+        tag_times.record_deployed(index.tables(), |tag, id| tags.contains(tag) && images.contains(&id))
+    }
+
+    /// Returns `true` if a local tag is not [recorded](Self::record_deployed_tags) as deployed.
+    pub fn has_undeployed_tags(&self) -> bool {
+        let state = self.inner.lock_state();
+        state.tag_times.has_undeployed(state.index.tables())
     }
 
     /// Selects what has to be evicted to reach the low watermark, if the disk usage is above the high one.
@@ -228,7 +246,7 @@ fn evictable_images(
     kept.extend(awaited.difference(&needs.old_revisions));
     for (tag, id) in state.tag_times.local_tags(tables) {
         awaited.insert(id);
-        if !needs.old_revisions.contains(&id) || !needs.old_tags.contains(tag) {
+        if !needs.old_tags.contains(tag) {
             kept.insert(id);
         }
     }

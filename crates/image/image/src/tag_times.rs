@@ -23,6 +23,9 @@ struct TagTables {
     own: Tags,
     /// The tags that images had elsewhere when this node copied them for tasks. They are no names on this node.
     copied: Tags,
+    /// The local tags with which services were deployed, and the images that they meant.
+    #[serde(default)]
+    deployed: BTreeMap<String, Digest>,
 }
 
 /// The tables in memory, and the path of their file.
@@ -111,6 +114,25 @@ impl TagTimes {
             .collect()
     }
 
+    /// Adds the local tags that revisions have now to those that they had before, and returns all of them. A tag that has
+    /// moved to another image is dropped.
+    pub(crate) fn record_deployed(
+        &mut self,
+        tables: &Tables,
+        is_in_revision: impl Fn(&str, Digest) -> bool,
+    ) -> BTreeSet<String> {
+        let mut local = self.local_tags(tables);
+        local.retain(|(name, id)| self.tags.deployed.get(*name) == Some(id) || is_in_revision(name, *id));
+        let deployed = local.into_iter().map(|(name, id)| (name.to_owned(), id)).collect();
+        self.replace(TagTables { deployed, ..self.tags.clone() });
+        self.tags.deployed.keys().cloned().collect()
+    }
+
+    /// Returns `true` if a local tag is not known to be deployed.
+    pub(crate) fn has_undeployed(&self, tables: &Tables) -> bool {
+        self.local_tags(tables).iter().any(|(name, id)| self.tags.deployed.get(*name) != Some(id))
+    }
+
     /// Describes a tag of this node. `has_digest` tells whether an image has a digest in a repository.
     fn describe<'a>(
         &self,
@@ -181,5 +203,24 @@ mod tests {
         let renewed = times.announced(&tables);
         assert_eq!((reopened["bank:1"].tagged_at_ms, reopened["shop:1"].tagged_at_ms), (1, 3));
         assert_eq!((renewed["bank:1"].tagged_at_ms, renewed["shop:1"].tagged_at_ms), (4, 3));
+    }
+
+    #[test]
+    fn tag_counts_as_deployed_until_it_moves_to_another_image() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tag-times.json");
+        let (mut times, mut tables) = (TagTimes::open(&path), Tables::default());
+        assign(&mut times, &mut tables, "shop:1", 1);
+        assign(&mut times, &mut tables, "kept:1", 2);
+        times.record_deployed(&tables, |name, _| name == "shop:1");
+
+        let without_revision = TagTimes::open(&path).record_deployed(&tables, |_, _| false);
+        let (rebuilt, record) = (Digest::of(b"rebuilt"), tables.images[&Digest::of(b"image")].clone());
+        tables.images.insert(rebuilt, record);
+        tables.references.insert("shop:1".to_owned(), rebuilt);
+        let moved = times.record_deployed(&tables, |_, _| false);
+
+        assert_eq!(Vec::from_iter(without_revision), ["shop:1"]);
+        assert!(moved.is_empty() && times.has_undeployed(&tables));
     }
 }

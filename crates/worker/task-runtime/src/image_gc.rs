@@ -28,6 +28,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time for which a build or a download waits for an eviction, which continues without it.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
 const ARCHIVE_INTERVAL: Duration = Duration::from_secs(300);
+/// The longest time between two checks of which local tags are deployed.
+const TAG_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The directories that builds keep on this node.
 #[async_trait]
@@ -150,8 +152,23 @@ impl ImageGc {
         tokio::select! {
             () = evictions => {}
             () = archives => {}
+            () = self.record_deployed_tags() => {}
             // A dropped sender also means stop.
             _ = stopped.wait_for(|stop| *stop) => {}
+        }
+    }
+
+    /// Records which local tags are deployed, while their revisions exist. The disk may fill up much later, and the
+    /// node that builds an image need not run it.
+    async fn record_deployed_tags(&self) {
+        let mut changes = self.images.watch_inventory();
+        loop {
+            if self.images.has_undeployed_tags() {
+                self.protected_images().await;
+            }
+            let _changed = tokio::time::timeout(TAG_INTERVAL, changes.changed()).await;
+            // A build changes the inventory with each step.
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
@@ -165,7 +182,7 @@ impl ImageGc {
                 let ids = &needs.needed | &needs.old_revisions;
                 // A host may be without its cluster only until a backup is restored.
                 if used.is_empty() {
-                    needs.needed = recorded;
+                    needs = ImageNeeds { needed: recorded, ..ImageNeeds::default() };
                 }
                 ProtectedImages { ids, needs, error: None }
             }
@@ -177,6 +194,7 @@ impl ImageGc {
         }
     }
 
+    /// Classifies the images of services, and records their tags as deployed.
     fn needs_of(&self, used: &BTreeMap<String, model::UsedImage>) -> ImageNeeds {
         let (old, needed): (Vec<_>, Vec<_>) = used.iter().partition(|(_, image)| image.is_only_in_revisions);
         let ids = |images: &[(&String, &model::UsedImage)]| {
@@ -190,7 +208,10 @@ impl ImageGc {
                 images.iter().filter_map(|(name, _)| name.split_once('@')?.0.parse::<Reference>().ok());
             tags.map(|tag| tag.to_string()).collect()
         };
-        ImageNeeds { needed: ids(&needed), old_revisions: ids(&old), old_tags: &tags(&old) - &tags(&needed) }
+        let (needed_tags, needed, old_revisions) = (tags(&needed), ids(&needed), ids(&old));
+        let deployed =
+            self.images.record_deployed_tags(&(&needed_tags | &tags(&old)), &(&needed | &old_revisions));
+        ImageNeeds { needed, old_revisions, old_tags: &deployed - &needed_tags }
     }
 
     /// Returns the id of a service's image whose manifest was pushed to the registry of the cluster.

@@ -211,6 +211,22 @@ async fn old_revision_is_evicted_despite_its_own_tag_and_at_once_without_one() {
 }
 
 #[tokio::test]
+async fn image_of_a_deleted_revision_is_evicted_and_one_that_was_never_deployed_stays() {
+    let store = two_images().await;
+    let deployed = store.images.inspect("web:1").unwrap().id;
+    // The revision of `web:2` had another image than the tag has now.
+    let tags = ["web:1", "web:2"].map(|tag| tag.parse::<Reference>().unwrap().to_string());
+    store.images.record_deployed_tags(&tags.into(), &[deployed].into());
+
+    let old_tags = store.images.record_deployed_tags(&[].into(), &[].into());
+    let needs = image::ImageNeeds { old_tags, ..Default::default() };
+    let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
+    let plan = store.images.plan_eviction(&needs, &image::BuildFiles::default(), always).unwrap();
+
+    assert_eq!(plan.images(), [deployed].into());
+}
+
+#[tokio::test]
 async fn cache_mount_of_a_running_build_is_not_evicted() {
     let store = TestStore::open().await;
     let class = image::EvictionClass::CacheMount;
