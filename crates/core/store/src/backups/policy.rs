@@ -86,7 +86,7 @@ impl View {
         binding.copies.values().flat_map(|copy| self.stacks_of_copy(&binding.name, &copy.replicas)).collect()
     }
 
-    fn mounts_of_copy(&self, name: &str, replicas: &Replicas) -> Vec<(&ServiceSpec, &Mount)> {
+    pub(super) fn mounts_of_copy(&self, name: &str, replicas: &Replicas) -> Vec<(&ServiceSpec, &Mount)> {
         let mut mounts = Vec::new();
         for service in replicas.keys().filter_map(|service| self.service_by_name(service)) {
             let own = self.mounts_of(&service.spec).filter(|mount| is_mount_of(service, mount, name));
@@ -107,7 +107,7 @@ fn settings_of<'a>(spec: &'a ServiceSpec, mount: &Mount) -> Option<&'a BackupSet
 }
 
 /// Returns `true` if a mount has this volume in some slot, on whichever node, or a part of this host directory.
-fn is_mount_of(service: &Service, mount: &Mount, name: &str) -> bool {
+pub(super) fn is_mount_of(service: &Service, mount: &Mount, name: &str) -> bool {
     if model::is_host_directory(name) {
         return mount.host_path().is_some_and(|path| Path::new(path).starts_with(name));
     }

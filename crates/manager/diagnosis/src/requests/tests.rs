@@ -52,7 +52,7 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
 fn failures_after_a_restore_from_before_a_migration_name_that_cause() {
     let mut view = parse(
         "node a volume=data:x | db stack=shop volume=data : 1→a running | bound data a:x=db.1 \
-         | web stack=shop : 1→a running | migrate job stack=shop : 0→a complete",
+         | web stack=shop : 1→a running | migrate job stack=shop volume=data : 0→a complete",
     );
     let job = view.service_by_name("migrate").unwrap();
     let latest = orchestrator::revision::latest(&view, job, NOW);
@@ -75,6 +75,48 @@ fn failures_after_a_restore_from_before_a_migration_name_that_cause() {
         let problem = found.iter().map(|it| &it.problem).find(|it| it.is(kind)).unwrap();
         assert!(problem.cause.contains("data from before the migration migrate"), "{problem:?}");
         assert!(problem.remedy.text.starts_with("deploy stack shop"), "{problem:?}");
+    }
+}
+
+#[test]
+fn restore_undoes_a_migration_only_in_a_database_or_in_what_the_job_writes() {
+    for (content, job_mount, is_undone) in [
+        ("uploads", "", false),
+        ("uploads", "volume-ro=data", false),
+        ("uploads", "volume=data", true),
+        ("server", "", true),
+        ("sqlite", "", true),
+    ] {
+        let mut view = parse(&format!(
+            "node a volume=data:x | app stack=shop volume=data : 1→a running | bound data a:x=app.1 \
+             | migrate job stack=shop {job_mount} : 0→a complete"
+        ));
+        let (app, job) = (view.service_by_name("app").unwrap(), view.service_by_name("migrate").unwrap());
+        let latest = orchestrator::revision::latest(&view, job, NOW);
+        let revision =
+            model::Revision { state: model::RevisionState::Succeeded, ..model::Revision::clone(&latest) };
+        let mut binding = model::VolumeBinding::clone(view.volume_binding("data").unwrap());
+        let saved_at = model::Timestamp(revision.meta.updated_at.0 - 1);
+        binding.restores.push(model::PastRestore { at: NOW, saved_at, former_copy: String::new() });
+        let mut task = model::Task::clone(view.tasks_of_service(app.id).next().unwrap());
+        let target = app.spec.task.container.mounts[0].target.clone();
+        if content == "server" {
+            let (location, hostname_id) = (String::new(), task.id);
+            binding.databases.push(model::BoundDatabase {
+                slot: 1,
+                location,
+                target,
+                hostname_id,
+                is_nested: false,
+            });
+        } else if content == "sqlite" {
+            task.status.mounts =
+                Some(model::MountReport { sqlite: vec![target], ..Default::default() }.into());
+        }
+        view.apply_unchecked(&store::Change::Put(revision.into()));
+        view.apply_unchecked(&store::Change::Put(task.into()));
+
+        assert_eq!(!view.undone_migrations(&binding).is_empty(), is_undone, "{content} {job_mount}");
     }
 }
 
