@@ -86,8 +86,10 @@ pub struct ImageNeeds {
     /// The images that stay.
     pub needed: BTreeSet<Digest>,
     pub old_revisions: BTreeSet<Digest>,
-    /// The complete tags with which only old or deleted revisions were deployed. They do not protect their images.
+    /// The complete tags by which only old revisions name their images. They do not protect these.
     pub old_tags: BTreeSet<String>,
+    /// The [recorded](ImageStore::record_deployed_tags) tags that no service needs any more. They protect nothing.
+    pub retired_tags: BTreeSet<String>,
 }
 
 /// What builds keep outside of the store.
@@ -143,7 +145,7 @@ impl ImageStore {
         Ok(DiskUsage::measure(&self.inner.config.root)?.excess_bytes(watermark) > 0)
     }
 
-    /// Records the local tags among the `tags` and `images` of revisions. Returns those of earlier calls too, since a
+    /// Records the local tags among the `tags` and `images` that services need. Returns those of earlier calls too, since a
     /// service keeps only its latest revisions.
     pub fn record_deployed_tags(
         &self,
@@ -245,8 +247,11 @@ fn evictable_images(
     let mut awaited = tables.archives();
     kept.extend(awaited.difference(&needs.old_revisions));
     for (tag, id) in state.tag_times.local_tags(tables) {
+        if needs.retired_tags.contains(tag) {
+            continue;
+        }
         awaited.insert(id);
-        if !needs.old_tags.contains(tag) {
+        if !needs.old_revisions.contains(&id) || !needs.old_tags.contains(tag) {
             kept.insert(id);
         }
     }

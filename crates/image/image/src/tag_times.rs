@@ -23,9 +23,9 @@ struct TagTables {
     own: Tags,
     /// The tags that images had elsewhere when this node copied them for tasks. They are no names on this node.
     copied: Tags,
-    /// The local tags with which services were deployed, and the images that they meant.
+    /// The local tags with which services were deployed, as they were then.
     #[serde(default)]
-    deployed: BTreeMap<String, Digest>,
+    deployed: Tags,
 }
 
 /// The tables in memory, and the path of their file.
@@ -114,23 +114,29 @@ impl TagTimes {
             .collect()
     }
 
-    /// Adds the local tags that revisions have now to those that they had before, and returns all of them. A tag that has
-    /// moved to another image is dropped.
+    /// Adds the local tags that services need now to those that they needed before, and returns all of them. A tag that
+    /// was assigned again since then is dropped.
     pub(crate) fn record_deployed(
         &mut self,
         tables: &Tables,
-        is_in_revision: impl Fn(&str, Digest) -> bool,
+        is_needed: impl Fn(&str, Digest) -> bool,
     ) -> BTreeSet<String> {
         let mut local = self.local_tags(tables);
-        local.retain(|(name, id)| self.tags.deployed.get(*name) == Some(id) || is_in_revision(name, *id));
-        let deployed = local.into_iter().map(|(name, id)| (name.to_owned(), id)).collect();
+        local.retain(|(name, id)| self.is_deployed(tables, name) || is_needed(name, *id));
+        let tags =
+            local.into_iter().filter_map(|(name, _)| Some((name.to_owned(), self.own_tag(tables, name)?)));
+        let deployed = tags.collect();
         self.replace(TagTables { deployed, ..self.tags.clone() });
         self.tags.deployed.keys().cloned().collect()
     }
 
     /// Returns `true` if a local tag is not known to be deployed.
     pub(crate) fn has_undeployed(&self, tables: &Tables) -> bool {
-        self.local_tags(tables).iter().any(|(name, id)| self.tags.deployed.get(*name) != Some(id))
+        self.local_tags(tables).iter().any(|(name, _)| !self.is_deployed(tables, name))
+    }
+
+    fn is_deployed(&self, tables: &Tables, name: &str) -> bool {
+        self.tags.deployed.get(name).copied() == self.own_tag(tables, name)
     }
 
     /// Describes a tag of this node. `has_digest` tells whether an image has a digest in a repository.
@@ -206,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn tag_counts_as_deployed_until_it_moves_to_another_image() {
+    fn tag_counts_as_deployed_until_it_is_assigned_again() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tag-times.json");
         let (mut times, mut tables) = (TagTimes::open(&path), Tables::default());
@@ -215,12 +221,10 @@ mod tests {
         times.record_deployed(&tables, |name, _| name == "shop:1");
 
         let without_revision = TagTimes::open(&path).record_deployed(&tables, |_, _| false);
-        let (rebuilt, record) = (Digest::of(b"rebuilt"), tables.images[&Digest::of(b"image")].clone());
-        tables.images.insert(rebuilt, record);
-        tables.references.insert("shop:1".to_owned(), rebuilt);
-        let moved = times.record_deployed(&tables, |_, _| false);
+        assign(&mut times, &mut tables, "shop:1", 3);
+        let reassigned = times.record_deployed(&tables, |_, _| false);
 
         assert_eq!(Vec::from_iter(without_revision), ["shop:1"]);
-        assert!(moved.is_empty() && times.has_undeployed(&tables));
+        assert!(reassigned.is_empty() && times.has_undeployed(&tables));
     }
 }

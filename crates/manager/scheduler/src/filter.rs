@@ -1,5 +1,6 @@
 //! Filters, which determine the nodes that can run a task.
 
+mod confinement;
 mod constraint;
 mod disk_space;
 mod host_port;
@@ -57,6 +58,7 @@ impl Reason {
 /// All filters, in the order of their evaluation. The reason comes from the first one that refuses a node.
 pub(crate) const FILTERS: &[&dyn Filter] = &[
     &ready::Ready,
+    &confinement::Confinement,
     &resource::Resource,
     &plugin::Plugin,
     &constraint::Constraints,

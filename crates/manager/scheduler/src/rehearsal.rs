@@ -59,4 +59,18 @@ mod tests {
             assert_eq!(rehearsal_wait(&view, spec).is_some(), waits, "{cluster} {network} {attachment}");
         }
     }
+
+    #[test]
+    fn node_that_ignores_the_confinement_gets_no_task() {
+        for (cluster, format, is_assigned) in
+            [("restored=60s", 6, false), ("restored=60s", 7, true), ("", 6, true)]
+        {
+            let notation = format!("cluster format=6 {cluster} | node a format={format} | web : 1 pending");
+            let mut cluster = testkit::TestCluster::parse(&notation);
+
+            cluster.run_stage(crate::plan);
+
+            assert_eq!(cluster.view.tasks().all(|task| task.node.is_some()), is_assigned, "{notation}");
+        }
+    }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use model::{
-    Constraint, MountKind, NodeId, Operator, Platform, Protocol, Reservations, ServiceId, TaskSpec,
-    TaskTemplate,
+    Constraint, FormatVersion, MountKind, NodeId, Operator, Platform, Protocol, Reservations, ServiceId,
+    TaskSpec, TaskTemplate,
 };
 use store::View;
 
@@ -41,6 +41,8 @@ pub(crate) struct SchedulingRequest {
     pub(crate) max_replicas: u64,
     pub(crate) volumes: Vec<VolumeRequirement>,
     pub(crate) tolerates_disk_pressure: bool,
+    /// Set during a rehearsal in which some nodes may be too old to confine tasks.
+    pub(crate) checks_confinement: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
 }
@@ -66,6 +68,7 @@ impl SchedulingRequest {
             max_replicas: placement.max_replicas,
             volumes,
             tolerates_disk_pressure: false,
+            checks_confinement: view.is_rehearsal() && view.format() < FormatVersion::V7,
             spread: placement.spread,
         }
     }

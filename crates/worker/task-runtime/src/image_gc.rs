@@ -158,7 +158,7 @@ impl ImageGc {
         }
     }
 
-    /// Records which local tags are deployed, while their revisions exist. The disk may fill up much later, and the
+    /// Records which local tags are deployed, while services need them. The disk may fill up much later, and the
     /// node that builds an image need not run it.
     async fn record_deployed_tags(&self) {
         let mut changes = self.images.watch_inventory();
@@ -208,10 +208,9 @@ impl ImageGc {
                 images.iter().filter_map(|(name, _)| name.split_once('@')?.0.parse::<Reference>().ok());
             tags.map(|tag| tag.to_string()).collect()
         };
-        let (needed_tags, needed, old_revisions) = (tags(&needed), ids(&needed), ids(&old));
-        let deployed =
-            self.images.record_deployed_tags(&(&needed_tags | &tags(&old)), &(&needed | &old_revisions));
-        ImageNeeds { needed, old_revisions, old_tags: &deployed - &needed_tags }
+        let (needed_tags, needed) = (tags(&needed), ids(&needed));
+        let retired_tags = &self.images.record_deployed_tags(&needed_tags, &needed) - &needed_tags;
+        ImageNeeds { needed, old_revisions: ids(&old), old_tags: &tags(&old) - &needed_tags, retired_tags }
     }
 
     /// Returns the id of a service's image whose manifest was pushed to the registry of the cluster.

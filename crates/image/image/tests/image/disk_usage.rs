@@ -200,6 +200,7 @@ async fn old_revision_is_evicted_despite_its_own_tag_and_at_once_without_one() {
         needed: [ids[3]].into(),
         old_revisions: ids.iter().copied().collect(),
         old_tags: ["shop:1", "shop:2"].map(|tag| tag.parse::<Reference>().unwrap().to_string()).into(),
+        retired_tags: [].into(),
     };
     let evicted = |age_min| {
         let always = Watermark { high_percent: 0, low_percent: 0, age_min };
@@ -218,8 +219,8 @@ async fn image_of_a_deleted_revision_is_evicted_and_one_that_was_never_deployed_
     let tags = ["web:1", "web:2"].map(|tag| tag.parse::<Reference>().unwrap().to_string());
     store.images.record_deployed_tags(&tags.into(), &[deployed].into());
 
-    let old_tags = store.images.record_deployed_tags(&[].into(), &[].into());
-    let needs = image::ImageNeeds { old_tags, ..Default::default() };
+    let retired_tags = store.images.record_deployed_tags(&[].into(), &[].into());
+    let needs = image::ImageNeeds { retired_tags, ..Default::default() };
     let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
     let plan = store.images.plan_eviction(&needs, &image::BuildFiles::default(), always).unwrap();
 
