@@ -1,6 +1,6 @@
 //! What the command of a task tells about its role beside a database.
 
-use crate::{ContainerSpec, RestartCondition, TaskSpec};
+use crate::{ContainerSpec, RestartCondition, TaskSpec, VolumeAccess};
 
 /// The words that start a database. `server` is the command of MinIO.
 const SERVER_PROGRAMS: &[&str] = &[
@@ -50,12 +50,19 @@ impl ContainerSpec {
 impl TaskSpec {
     /// Returns `true` if it is meant to prepare files and exit, as with `chown`.
     ///
-    /// The restart policy alone does not tell, since many databases have `on-failure` too.
+    /// The restart policy alone does not tell, since many databases have `on-failure` too. With the image or target of a
+    /// database, an unknown command is more likely its start script.
     pub fn is_init_container(&self) -> bool {
         let may_complete = self.restart.as_ref().is_some_and(|it| it.condition != RestartCondition::Any);
         let check = self.container.healthcheck.as_ref().and_then(|check| check.test.first());
         let has_health_check = check.is_some_and(|kind| kind != "NONE");
-        may_complete && !has_health_check && !self.container.may_start_database()
+        let shows_database =
+            self.container.mounts.iter().any(|it| self.container.access_of(it) == VolumeAccess::Exclusive);
+        let runs_setup = names(&self.container.program().join(" ")).any(|it| SETUP_PROGRAMS.contains(&it));
+        may_complete
+            && !has_health_check
+            && !self.container.may_start_database()
+            && (runs_setup || !shows_database)
     }
 }
 
@@ -65,10 +72,14 @@ pub(crate) fn image_name(image: &str) -> &str {
     name_and_tag.split([':', '@']).next().unwrap_or_default()
 }
 
+fn names(command: &str) -> impl Iterator<Item = &str> {
+    command.split([' ', '\t', '\n', '"', '\'', '(', ')']).filter_map(|path| path.rsplit('/').next())
+}
+
 fn starts_server(command: &str) -> bool {
-    let words = command.split([' ', '\t', '"', '\'', '(', ')']);
-    let names = words.filter_map(|path| path.rsplit('/').next());
-    names.take_while(|name| !SETUP_PROGRAMS.contains(name)).any(|name| SERVER_PROGRAMS.contains(&name))
+    names(command)
+        .take_while(|name| !SETUP_PROGRAMS.contains(name))
+        .any(|name| SERVER_PROGRAMS.contains(&name))
 }
 
 #[cfg(test)]

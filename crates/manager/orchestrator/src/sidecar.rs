@@ -42,7 +42,12 @@ fn served_directories<'a>(view: &'a View, task: &Task) -> Vec<&'a Mount> {
         && view.is_exclusive_server(task);
     let template = view.template(task.template_id()).filter(|it| is_server && !it.task.is_init_container());
     let Some(template) = template else { return Vec::new() };
-    let targets = task.status.mounts.iter().flat_map(|report| &report.exclusive);
+    // Only a server has a nested database open, and its node stops the second one.
+    let targets = task
+        .status
+        .mounts
+        .iter()
+        .flat_map(|report| report.exclusive.iter().filter(|it| !report.nested_databases.contains(it)));
     targets
         .filter_map(|target| template.mount_at(target))
         .filter(|mount| !mount.source.contains("{{"))

@@ -11,7 +11,7 @@ use model::{DATABASE_FILES, DirectoryContent, MountedDirectory, Timestamp, Volum
 use crate::anonymous_volumes::may_hold_data;
 use crate::engine::run_blocking;
 use crate::record::Record;
-use crate::{ContainerId, Engine};
+use crate::{ContainerId, Engine, OpenDatabase};
 
 /// A writable volume or host directory of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub struct DataMount {
     pub access: VolumeAccess,
     /// Set if it is exclusive only because the container has a database open below its top.
     pub is_nested_database: bool,
+    pub open_database: Option<OpenDatabase>,
     /// Set for a directory that is shared only for lack of evidence.
     pub may_become_exclusive: bool,
     /// Set for an exclusive host directory that is not on network storage.
@@ -94,7 +95,11 @@ impl Engine {
             env: &record.config.env,
         };
         let is_undecided = declared.is_none() && directory.access() == VolumeAccess::Shared && path.is_dir();
-        let is_nested_database = is_undecided && self.has_nested_database(&record.id, &mount.target, &path);
+        let is_whole = directory.access() == VolumeAccess::Exclusive;
+        let open_database = (is_whole || is_undecided)
+            .then(|| self.open_database(&record.id, &mount.target, &path, is_whole))
+            .flatten();
+        let is_nested_database = is_undecided && open_database.is_some();
         let access = if is_nested_database { VolumeAccess::Exclusive } else { directory.access() };
         let is_local_database = access == VolumeAccess::Exclusive
             && matches!(mount.source, MountSource::Bind { .. })
@@ -110,6 +115,7 @@ impl Engine {
             is_anonymous: directory.is_anonymous,
             access,
             is_nested_database,
+            open_database,
             may_become_exclusive: is_undecided && !is_nested_database,
             is_local_database,
             is_empty_volume,

@@ -98,6 +98,7 @@ pub use inspect::{DiskUsageQuery, NETWORK_IDS};
 pub use links::NetworkLink;
 pub use logs::{Logs, LogsOptions};
 pub use metrics::ContainerMetrics;
+pub use nested_database::OpenDatabase;
 pub use network_service::NetworkService;
 pub use networks::{ContainerDns, NamedEndpoint};
 pub use observation::{RestartedContainer, WritableMount};

@@ -28,25 +28,42 @@ const OPEN_TIME: Duration = Duration::from_secs(60);
 /// The mode of a link in `/proc/PID/fd` to a file that is open for reading and writing. Copies only do one of them.
 const READ_WRITE: u32 = 0o600;
 
-/// The times at which a container last had a nested database open, by the targets of its mounts.
+/// A database that a process of a container has open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenDatabase {
+    /// Relative to the mount.
+    directory: PathBuf,
+    /// Tells a second server from a client that works in the directory.
+    process_name: Vec<u8>,
+}
+
+/// The database that a container last had open, and when, by the targets of its mounts.
 #[derive(Default)]
-pub(crate) struct OpenDatabases(Mutex<BTreeMap<String, Instant>>);
+pub(crate) struct OpenDatabases(Mutex<BTreeMap<String, (Instant, OpenDatabase)>>);
 
 impl Engine {
-    /// Returns `true` if a container has a database open below the top of `dir`, which it mounts at `target`. It blocks.
-    pub(crate) fn has_nested_database(&self, id: &ContainerId, target: &str, dir: &Path) -> bool {
-        let Ok(entry) = self.entry(id) else { return false };
-        let mut seen_at = entry.open_databases.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let age = seen_at.get(target).map(Instant::elapsed);
-        if age.is_none_or(|age| age > OPEN_TIME / 2) {
+    /// Returns the database that a container has open in `dir`, which it mounts at `target`. It blocks.
+    pub(crate) fn open_database(
+        &self,
+        id: &ContainerId,
+        target: &str,
+        dir: &Path,
+        is_whole: bool,
+    ) -> Option<OpenDatabase> {
+        let entry = self.entry(id).ok()?;
+        let mut seen = entry.open_databases.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if seen.get(target).is_none_or(|(at, _)| at.elapsed() > OPEN_TIME / 2) {
             let list_processes = self.containers().process_list(id);
-            let paths = list_processes().into_iter().take(PROCESSES_MAX).flat_map(open_paths);
-            if has_database_at(paths, Path::new(target), dir) {
-                seen_at.insert(target.to_owned(), Instant::now());
-                return true;
-            }
+            let found = list_processes().into_iter().take(PROCESSES_MAX).find_map(|pid| {
+                let directory = database_at(&open_paths(pid), Path::new(target), dir, is_whole)?;
+                Some(OpenDatabase {
+                    directory,
+                    process_name: std::fs::read(format!("/proc/{pid}/comm")).ok()?,
+                })
+            });
+            seen.extend(found.map(|database| (target.to_owned(), (Instant::now(), database))));
         }
-        age.is_some_and(|age| age < OPEN_TIME)
+        seen.get(target).filter(|(at, _)| at.elapsed() < OPEN_TIME).map(|(_, database)| database.clone())
     }
 }
 
@@ -77,19 +94,20 @@ fn open_paths(pid: i32) -> Vec<PathBuf> {
     paths
 }
 
-/// Returns `true` if one of these paths of a container is in a database below `target`, which is `dir` on the host.
-fn has_database_at(paths: impl Iterator<Item = PathBuf>, target: &Path, dir: &Path) -> bool {
-    let mut examined = BTreeSet::new();
-    for path in paths {
-        let Ok(below) = path.strip_prefix(target) else { continue };
-        for parent in below.ancestors().filter(|parent| !parent.as_os_str().is_empty()) {
-            let is_new = examined.len() < DIRECTORIES_MAX && examined.insert(parent.to_owned());
-            if is_new && is_database(&dir.join(parent)) {
-                return true;
-            }
-        }
+/// Returns the database that has one of these paths of a container, relative to `target`, which is `dir` on the host.
+/// If the whole directory is known to be one, it needs no known files.
+fn database_at(paths: &[PathBuf], target: &Path, dir: &Path, is_whole: bool) -> Option<PathBuf> {
+    let mut inside = paths.iter().filter_map(|path| path.strip_prefix(target).ok());
+    if is_whole {
+        return inside.next().map(|_| PathBuf::new());
     }
-    false
+    let parents =
+        BTreeSet::from_iter(inside.flat_map(Path::ancestors).filter(|it| !it.as_os_str().is_empty()));
+    parents
+        .into_iter()
+        .take(DIRECTORIES_MAX)
+        .find(|parent| is_database(&dir.join(parent)))
+        .map(Path::to_owned)
 }
 
 /// Searches breadth first, and follows no symbolic link.
@@ -135,9 +153,10 @@ mod tests {
             ("/app/wiki", false),
             ("/other/a/b/c/pg", false),
         ] {
-            let paths = std::iter::once(PathBuf::from(path));
+            let find = |is_whole| database_at(&[path.into()], Path::new("/app"), dir.path(), is_whole);
 
-            assert_eq!(has_database_at(paths, Path::new("/app"), dir.path()), expected, "{path}");
+            assert_eq!(find(false), expected.then(|| PathBuf::from("a/b/c/pg")), "{path}");
+            assert_eq!(find(true), path.starts_with("/app").then(PathBuf::new), "{path}");
         }
     }
 

@@ -4,7 +4,7 @@ use model::{VolumeAccess, describe_binding};
 
 use crate::data_mounts::source_and_subpath;
 use crate::record::Record;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 
 const SHELLS: [&str; 3] = ["sh", "bash", "ash"];
 
@@ -38,6 +38,14 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    /// Returns `true` if two containers run the same executable, whatever the names of their images.
+    pub fn has_same_executable(&self, one: &ContainerId, other: &ContainerId) -> bool {
+        let record = |id: &ContainerId| self.entry(id).ok().map(|entry| entry.record().clone());
+        record(one)
+            .zip(record(other))
+            .is_some_and(|(one, other)| self.program_of(&one) == self.program_of(&other))
     }
 
     fn program_of(&self, record: &Record) -> Vec<String> {

@@ -269,6 +269,8 @@ impl Runtime for FakeRuntime {
             volume: mount.source.clone(),
             is_writer: !mount.read_only,
             database: crate::DatabaseUse::Whole,
+            evidence: crate::ServerEvidence::default(),
+            is_older: true,
             is_same_service: false,
             is_first_use: true,
             has_other_options: true,

@@ -61,7 +61,7 @@ pub use reconnection::Reconnection;
 pub use restarter::{RestartOptions, RestartRequest, Restarter};
 pub use runtime::{
     ContainerPhase, DatabaseUse, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream,
-    Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
+    Runtime, ServerEvidence, StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
 };
 pub use service_change::ServiceChange;
 pub use service_index::ServiceIndex;

@@ -318,6 +318,7 @@ impl Runner {
             exit = runtime.wait(task) => exit,
             () = sleep_until(unhealthy_at) => return self.report_check(Some(CheckFailure::Unhealthy)),
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
+            error = self.volume_gate.wait_for_older_server(&*runtime, &assignment, reported.as_deref()) => Err(error),
             _changed = self.assignments.changed() => return,
             request = restart::next_request(&*runtime, task) => return self.handle_restart(request).await,
             failure = runtime.wait_for_check(task, self.status.check_failure) => {

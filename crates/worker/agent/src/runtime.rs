@@ -294,11 +294,24 @@ pub struct VolumeUser {
     pub volume: String,
     pub is_writer: bool,
     pub database: DatabaseUse,
+    pub evidence: ServerEvidence,
+    /// Set unless it has started after the task that asks, or is that task.
+    pub is_older: bool,
     pub is_same_service: bool,
     /// Set if no container of the new task's service is known to have run on the volume.
     pub is_first_use: bool,
     /// Set if the new task has other mount options than the volume.
     pub has_other_options: bool,
+}
+
+/// What the container of a [`VolumeUser`] shows, compared with that of the task that asks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ServerEvidence {
+    /// Set while it may not have had the time to open a database.
+    pub is_starting: bool,
+    pub has_database_open: bool,
+    pub has_same_database_open: bool,
+    pub has_same_executable_and_target: bool,
 }
 
 /// Whether a [`VolumeUser`] has a database in the very directory to which the new task can write.

@@ -6,14 +6,18 @@ mod decision;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::{MountKind, TaskId, TaskStatus, describe_binding};
+use model::{MountKind, MountReport, TaskId, TaskStatus, describe_binding};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use wire::assignment::AssignmentItems;
 
 use self::decision::{AssignedTask, AssignedTasks, Wait};
 use crate::runtime::{Error, Runtime, TaskAssignment};
 use crate::task_assignment::{assigned_task, assigned_template};
+
+/// The interval at which a task on an exclusive directory looks for an older server of its database.
+const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The gate through which all tasks of a node with volumes or host directories start. Clones share their state.
 #[derive(Debug, Clone)]
@@ -45,7 +49,7 @@ impl VolumeGate {
             for id in changed {
                 let task = assigned_task(items, *id);
                 let template = task.and_then(|task| assigned_template(items, task)).map(Arc::as_ref);
-                match task.and_then(|task| AssignedTask::new(task, template)) {
+                match task.and_then(|task| AssignedTask::new(task, template, tasks.get(id))) {
                     Some(assigned) => tasks.insert(*id, assigned),
                     None => tasks.remove(id),
                 };
@@ -96,6 +100,33 @@ impl VolumeGate {
                 .map(Wait::Stopping)
         });
         Ok(reason.map_or(Admission::Granted(None), Admission::Blocked))
+    }
+
+    /// Waits until a running task turns out to be the second server of a database, and returns why it has to stop.
+    pub async fn wait_for_older_server(
+        &self,
+        runtime: &dyn Runtime,
+        assignment: &TaskAssignment,
+        mounts: Option<&MountReport>,
+    ) -> Error {
+        if mounts.is_none_or(|report| report.exclusive.is_empty()) {
+            return std::future::pending().await;
+        }
+        loop {
+            let users = runtime.volume_users(assignment).await.unwrap_or_default();
+            let mut server = None;
+            self.tasks.send_modify(|tasks| {
+                server = decision::yield_to_older_server(assignment.task.id, tasks, &users)
+            });
+            if let Some(user) = server {
+                let directory = describe_binding(&user.volume);
+                return Error::new(format!(
+                    "stopped, since {} runs the database in {directory}",
+                    user.container
+                ));
+            }
+            tokio::time::sleep(SERVER_CHECK_INTERVAL).await;
+        }
     }
 
     fn wait_reason<'a>(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use agent::{DatabaseUse, VolumeUser};
+use agent::{DatabaseUse, ServerEvidence, VolumeUser};
 use engine::{DataMount, Engine, TaskMount};
 use engine_json::container::SERVICE_LABEL;
 use model::{Labels, MountReport, Task, TaskId, VolumeAccess};
@@ -82,27 +82,40 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
     let (mut all, service) = (engine.started_task_mounts(&sources), task.service.to_string());
     all.sort_by_key(|mount| mount.started_at);
     let is_of_service = |mount: &TaskMount| mount.labels.get(SERVICE_LABEL) == Some(&service);
+    let own_id = task.id.to_string();
+    let own_start = all.iter().find(|it| it.labels.get(TASK_LABEL) == Some(&own_id)).map(|it| it.started_at);
     // The oldest task of a service stands for all, since a later one would not have started beside its database.
-    let mut examined: BTreeMap<_, DatabaseUse> = BTreeMap::new();
+    let mut examined: BTreeMap<_, (DatabaseUse, ServerEvidence)> = BTreeMap::new();
     let mut users = Vec::new();
     for other in all.iter().filter(|mount| mount.is_running) {
         let Some(id) = other.labels.get(TASK_LABEL).and_then(|id| id.parse().ok()) else { continue };
         let key = (other.labels.get(SERVICE_LABEL), &other.source, &other.subpath);
-        let database = match (examined.get(&key).copied(), find_same(&own, other)) {
-            (Some(database), _) => database,
-            (None, None) => DatabaseUse::None,
+        let (database, evidence) = match (examined.get(&key).copied(), find_same(&own, other)) {
+            (Some(known), _) => known,
+            (None, None) => (DatabaseUse::None, ServerEvidence::default()),
             (None, Some(own)) => {
                 let of_other = engine.data_mounts(&container_id(id)).await;
-                database_use(own, find_same(&of_other, other), other, &all).await
+                let of_other = find_same(&of_other, other);
+                let open = of_other.and_then(|it| it.open_database.as_ref());
+                let evidence = ServerEvidence {
+                    is_starting: is_younger(other, DATABASE_OPENING_TIME),
+                    has_database_open: open.is_some(),
+                    has_same_database_open: open.is_some() && open == own.open_database.as_ref(),
+                    has_same_executable_and_target: of_other.is_some_and(|it| it.target == own.target)
+                        && engine.has_same_executable(&container_id(task.id), &container_id(id)),
+                };
+                (database_use(own, of_other, other, &all).await, evidence)
             }
         };
-        examined.insert(key, database);
+        examined.insert(key, (database, evidence));
         users.push(VolumeUser {
             task: id,
             container: other.container.clone(),
             volume: other.source.clone(),
             is_writer: !other.read_only,
             database,
+            evidence,
+            is_older: own_start.is_none_or(|own| other.started_at < own),
             is_same_service: is_of_service(other),
             has_other_options: volumes.get(&other.source).is_some_and(|options| *options != other.options),
             is_first_use: !all.iter().any(|mount| is_of_service(mount) && mount.source == other.source),
@@ -114,6 +127,11 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
 fn find_same<'a>(mounts: &'a [DataMount], other: &TaskMount) -> Option<&'a DataMount> {
     let same = mounts.iter().filter(|mount| mount.source == other.source && mount.subpath == other.subpath);
     same.max_by_key(|mount| mount.access == VolumeAccess::Exclusive)
+}
+
+/// After a step of the clock, a start may lie in the future.
+fn is_younger(mount: &TaskMount, time: Duration) -> bool {
+    mount.started_at.elapsed().is_ok_and(|age| age < time)
 }
 
 /// Tells whether a directory has a database. Only the image, target or declaration of the other task may show that.
@@ -131,9 +149,6 @@ async fn database_use(
     if of_other.is_nested_database {
         return DatabaseUse::Nested;
     }
-    // After a step of the clock, a start may lie in the future.
-    let is_younger =
-        |mount: &TaskMount, time: Duration| mount.started_at.elapsed().is_ok_and(|age| age < time);
     let mut of_service = all.iter().filter(|mount| {
         mount.source == other.source && mount.labels.get(SERVICE_LABEL) == other.labels.get(SERVICE_LABEL)
     });

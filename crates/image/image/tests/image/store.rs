@@ -165,7 +165,7 @@ async fn every_operation_is_send() {
     assert!(assert_send(images.push(&name, None, &nobody)).await.is_err());
     assert!(assert_send(images.login(&address, &image::Auth::default())).await.is_err());
     assert!(assert_send(images.import(tokio::io::repeat(1), image::ImportOptions::default())).await.is_err());
-    assert!(assert_send(evict(&images, &[], Watermark::default())).await.removed.is_empty());
+    assert!(assert_send(evict(images, &[], Watermark::default())).await.removed.is_empty());
     assert!(assert_send(images.load(tokio::io::empty(), &nobody)).await.is_err());
     assert!(assert_send(images.save(&["x".to_owned()], tokio::io::sink())).await.is_err());
     assert!(assert_send(images.tag("x", &name)).await.is_err());

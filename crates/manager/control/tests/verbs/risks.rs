@@ -168,6 +168,8 @@ fn init_container_is_no_second_server() {
         (db, init, ""),
         (init, db, ""),
         (script, init, ""),
+        (script, "stock volume=data image=redis", "two-writers"),
+        (db, "renamed volume=data image=redis restart=failure args=start.sh,--fast", "two-writers"),
         (db, "sidecar volume=data args=chown,redis,/data", "two-writers"),
         (db, "renamed volume=data image=redis restart=failure", "two-writers"),
         (db, "renamed volume=data restart=none args=sh,-c,chown,1,.;redis-server", "two-writers"),

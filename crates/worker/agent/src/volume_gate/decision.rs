@@ -17,17 +17,20 @@ pub(super) struct AssignedTask {
     is_server: bool,
     is_init_container: bool,
     program: Vec<String>,
+    /// The programs of the tasks that were stopped because they opened its database.
+    second_servers: Vec<Vec<String>>,
     excludes_other_servers: bool,
 }
 
 impl AssignedTask {
-    pub fn new(task: &Task, template: Option<&TaskTemplate>) -> Option<Self> {
+    pub fn new(task: &Task, template: Option<&TaskTemplate>, former: Option<&Self>) -> Option<Self> {
         let is_sidecar = template.is_some_and(|it| it.service_labels.extensions().accepts_two_writers);
         (task.desired_state != TaskState::Remove).then(|| Self {
             is_desired: !task.desired_state.is_stop(),
             is_server: !task.is_job && !is_sidecar,
             is_init_container: template.is_some_and(|it| it.task.is_init_container()),
             program: template.map(|it| it.task.container.program()).unwrap_or_default(),
+            second_servers: former.map(|it| it.second_servers.clone()).unwrap_or_default(),
             excludes_other_servers: template.is_some_and(|it| it.excludes_other_servers),
         })
     }
@@ -35,14 +38,23 @@ impl AssignedTask {
     /// Returns `true` if this task must not start beside the other one.
     fn excludes(&self, other: &Self, user: &VolumeUser) -> bool {
         let is_same_program = user.is_same_service || self.program == other.program;
-        let has_init_container = self.is_init_container || other.is_init_container;
+        let is_same_server = is_same_program
+            || user.evidence.has_same_executable_and_target
+            || other.second_servers.contains(&self.program);
+        // The spec of a database with a start script looks like that of an init container.
+        let is_other_idle =
+            other.is_init_container && !user.evidence.has_database_open && !user.evidence.is_starting;
         let may_serve_same_database = match user.database {
             DatabaseUse::None => false,
-            DatabaseUse::Pending | DatabaseUse::Nested => is_same_program,
-            DatabaseUse::Whole => is_same_program || !has_init_container,
+            DatabaseUse::Pending => is_same_program,
+            DatabaseUse::Nested => is_same_server,
+            DatabaseUse::Whole => is_same_server || !self.is_init_container && !is_other_idle,
         };
-        may_serve_same_database
-            && (self.is_server && other.is_server)
+        may_serve_same_database && self.is_guarded_from(other, user)
+    }
+
+    fn is_guarded_from(&self, other: &Self, user: &VolumeUser) -> bool {
+        (self.is_server && other.is_server)
             && (user.is_same_service || self.excludes_other_servers || other.excludes_other_servers)
     }
 }
@@ -68,7 +80,8 @@ pub(super) fn before_start<'a>(
         let has_database = matches!(user.database, DatabaseUse::Nested | DatabaseUse::Whole);
         match tasks.get(&user.task).filter(|other| other.is_desired) {
             Some(other) if own.excludes(other, user) => {
-                return Some(if has_database { Wait::Server(user) } else { Wait::Starting(user) });
+                let is_server = has_database && (user.evidence.has_database_open || !other.is_init_container);
+                return Some(if is_server { Wait::Server(user) } else { Wait::Starting(user) });
             }
             None if has_database || may_replace(user, tasks, users) => {
                 return Some(Wait::Stopping(user));
@@ -77,6 +90,22 @@ pub(super) fn before_start<'a>(
         }
     }
     None
+}
+
+/// Returns the older server for which a running task has to stop, and records that its successors have to wait.
+pub(super) fn yield_to_older_server<'a>(
+    task: TaskId,
+    tasks: &mut AssignedTasks,
+    users: &'a [VolumeUser],
+) -> Option<&'a VolumeUser> {
+    let own = tasks.get(&task)?.clone();
+    let mut servers =
+        users.iter().filter(|it| it.is_writer && it.is_older && it.evidence.has_same_database_open);
+    let server = servers.find(|user| {
+        tasks.get(&user.task).is_some_and(|it| it.is_desired && own.is_guarded_from(it, user))
+    })?;
+    tasks.get_mut(&server.task)?.second_servers.push(own.program);
+    Some(server)
 }
 
 /// Returns `true` if a task may be the replacement of a stopping writer. Their volume may hold an unknown database.
@@ -97,6 +126,7 @@ pub(super) fn is_desired(tasks: &AssignedTasks, user: &VolumeUser) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::ServerEvidence;
 
     fn assigned(words: &str) -> AssignedTask {
         AssignedTask {
@@ -106,12 +136,13 @@ mod tests {
             program: vec![
                 if words.contains("chown") || words.contains("web") { "other" } else { "db" }.to_owned(),
             ],
+            second_servers: Vec::new(),
             excludes_other_servers: !words.contains("older"),
         }
     }
 
-    /// Decides for a task beside the comma-separated users of its volume.
-    fn decide(own: &str, others: &str) -> &'static str {
+    /// Returns the comma-separated users of the volume of a task.
+    fn beside(own: &str, others: &str) -> (AssignedTasks, Vec<VolumeUser>) {
         let (mut tasks, mut users) = (AssignedTasks::new(), Vec::new());
         for (words, task) in others.split(',').zip((1..).map(TaskId::from_bits)) {
             if !words.contains("removed") {
@@ -128,11 +159,23 @@ mod tests {
                     Some("pending") => DatabaseUse::Pending,
                     _ => DatabaseUse::None,
                 },
+                evidence: ServerEvidence {
+                    is_starting: words.contains("starting"),
+                    has_database_open: words.contains("open"),
+                    has_same_database_open: words.contains("both"),
+                    has_same_executable_and_target: words.contains("executable"),
+                },
+                is_older: !words.contains("younger"),
                 is_same_service: words.contains("replica"),
                 is_first_use: own.contains("first"),
                 has_other_options: false,
             });
         }
+        (tasks, users)
+    }
+
+    fn decide(own: &str, others: &str) -> &'static str {
+        let (tasks, users) = beside(own, others);
         match before_start(&assigned(own), &tasks, &users) {
             None => "starts",
             Some(Wait::Stopping(_)) => "waits",
@@ -163,12 +206,41 @@ mod tests {
             ("nested", "renamed", "second server"),
             ("nested", "removed", "waits"),
             ("nested web", "server", "starts"),
+            ("nested web", "renamed executable", "second server"),
+            ("pending web", "executable", "starts"),
             ("nested job", "server", "starts"),
             ("pending", "replica", "waits a moment"),
             ("pending web", "server", "starts"),
             ("pending job", "job replica", "starts"),
         ] {
             assert_eq!(decide(own, others), expected, "{own} beside {others}");
+        }
+    }
+
+    #[test]
+    fn younger_server_of_a_database_stops_and_its_successor_waits() {
+        for (own, other, stops) in [
+            ("nested", "replica open both", true),
+            ("nested web", "open both", true),
+            ("exclusive init web", "open both", true),
+            ("nested", "replica open both younger", false),
+            ("nested", "replica open both stopping", false),
+            ("nested", "replica open", false),
+            ("nested job", "open both", false),
+            ("nested", "job open both", false),
+        ] {
+            let (mut tasks, users) = beside(own, other);
+            let id = TaskId::from_bits(9);
+            tasks.insert(id, assigned(own));
+
+            assert_eq!(
+                yield_to_older_server(id, &mut tasks, &users).is_some(),
+                stops,
+                "{own} beside {other}"
+            );
+            if stops {
+                assert_eq!(before_start(&assigned(own), &tasks, &users), Some(Wait::Server(&users[0])));
+            }
         }
     }
 
@@ -187,8 +259,12 @@ mod tests {
             ("web", "server", "second server"),
             ("init chown", "server", "starts"),
             ("", "init chown", "starts"),
-            ("init", "init renamed", "second server"),
-            ("init chown", "init replica", "second server"),
+            ("init", "init renamed open", "second server"),
+            ("init chown", "init replica open", "second server"),
+            ("web", "init open", "second server"),
+            ("init web", "init open executable", "second server"),
+            ("init chown", "init open", "starts"),
+            ("", "init chown starting", "waits a moment"),
         ] {
             assert_eq!(decide(&format!("exclusive {own}"), others), expected, "{own} beside {others}");
         }
