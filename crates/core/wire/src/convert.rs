@@ -7,6 +7,7 @@
 //! |---|---|
 //! | have fields of the same names and types | `same!`, whose decoding cannot fail |
 //! | have fields that correspond one to one | `messages!` |
+//! | are a map and the message for one of its entries | `entries!` |
 //! | differ otherwise, as with a `oneof` or an older format | written by hand, and listed in `nested!` if `messages!` needs it |
 
 /// Implements `From<&X> for pb::X` and `TryFrom<pb::X> for X` from one list of the fields of `X`.
@@ -60,6 +61,40 @@ macro_rules! messages {
     (@decode $value:ident, $name:expr, $codec:ident) => { $codec::decode($value).map_err(|error| error.within($name)) };
     // Errors use the name in the message.
     (@name $in_message:ident $($in_model:ident)?) => { stringify!($in_message) };
+}
+
+/// Lets `messages!` convert a map that is encoded as a list with a message for each entry.
+///
+/// ```text
+/// entries! { User { name: String => { role, grants with grant_texts } } }  // the value is the struct `User`
+/// entries! { Keeper { node: NodeId => state: KeeperState } }               // the value is one field
+/// ```
+macro_rules! entries {
+    ($name:ident { $key:ident: $key_type:ty => { $($field:ident $(with $codec:ident)?),* $(,)? } }) => {
+        entries!(@impl $name, $key_type, $name, ($key, $name { $($field),* }), $key, $($field $($codec)?),*);
+    };
+    ($name:ident { $key:ident: $key_type:ty => $value:ident: $value_type:ty }) => {
+        entries!(@impl $name, $key_type, $value_type, ($key, $value), $key, $value);
+    };
+
+    // `$entry` is a pattern when encoding, and an expression when decoding.
+    (@impl $name:ident, $key:ty, $value:ty, $entry:tt, $($field:ident $($codec:ident)?),*) => {
+        impl From<(&$key, &$value)> for crate::pb::$name {
+            fn from($entry: (&$key, &$value)) -> Self {
+                Self { $($field: messages!(@encode $field $($codec)?)),* }
+            }
+        }
+
+        impl TryFrom<crate::pb::$name> for ($key, $value) {
+            type Error = crate::Error;
+
+            fn try_from(message: crate::pb::$name) -> Result<Self, crate::Error> {
+                let crate::pb::$name { $($field),* } = message;
+                $(let $field = messages!(@decode $field, stringify!($field) $(, $codec)?)?;)*
+                Ok($entry)
+            }
+        }
+    };
 }
 
 /// Lets `messages!` convert fields of a type that has conversions to and from a message.

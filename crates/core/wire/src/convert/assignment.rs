@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ForwardingMode, PortTimeouts, ProxyProtocolVersion};
+use model::PortTimeouts;
 use route::{ProxyHeader, TrustedProxies};
 
 use crate::assignment::{
@@ -11,7 +11,7 @@ use crate::assignment::{
     AssignmentItem, ItemKey,
 };
 use crate::field::{
-    Field, convert_enum, convert_message, convert_number, convert_optional, convert_required, required,
+    convert_enum, convert_message, convert_number, convert_optional, convert_required, required,
 };
 use crate::{Error, pb};
 
@@ -144,7 +144,9 @@ impl TryFrom<pb::Item> for AssignmentItem {
             Kind::Image(image) => Self::Image(Arc::new(convert_message(image, "image")?)),
             Kind::Policy(policy) => Self::Policy(convert_message(policy, "policy")?),
             Kind::Routes(routes) => Self::Routes(Arc::new(convert_message(routes, "routes")?)),
-            Kind::Certificate(certificate) => Self::Certificate(Arc::new(certificate.into())),
+            Kind::Certificate(certificate) => {
+                Self::Certificate(Arc::new(convert_message(certificate, "certificate")?))
+            }
         })
     }
 }
@@ -237,28 +239,6 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             health: route::NodeHealth { port: port.transpose()?, is_drained, ends_keep_alive },
             data_path: convert_optional(data_path, "data_path")?.unwrap_or_default(),
         })
-    }
-}
-
-impl Field<i32> for ForwardingMode {
-    fn encode(&self) -> i32 {
-        let traffic = match self {
-            Self::Bytes => pb::PortTraffic::Bytes,
-            Self::Http => pb::PortTraffic::Http,
-            Self::ProxyProtocol(ProxyProtocolVersion::V1) => pb::PortTraffic::ProxyV1,
-            Self::ProxyProtocol(ProxyProtocolVersion::V2) => pb::PortTraffic::ProxyV2,
-        };
-        traffic.into()
-    }
-
-    fn decode(number: i32) -> Result<Self, Error> {
-        match pb::PortTraffic::try_from(number) {
-            Ok(pb::PortTraffic::Bytes) => Ok(Self::Bytes),
-            Ok(pb::PortTraffic::Http) => Ok(Self::Http),
-            Ok(pb::PortTraffic::ProxyV1) => Ok(Self::ProxyProtocol(ProxyProtocolVersion::V1)),
-            Ok(pb::PortTraffic::ProxyV2) => Ok(Self::ProxyProtocol(ProxyProtocolVersion::V2)),
-            Err(_) => Err(Error::value(format!("the value {number} is unknown"))),
-        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! Conversion of the cluster object.
 
 use model::{
-    Cluster, ClusterSpec, NodeId, RegistryLogin, RootRotation, Timestamp, UpgradeHolder, UpgradeLock, User,
+    Cluster, ClusterSpec, NodeId, PreviousCertificate, RegistryLogin, RootRotation, Timestamp, UpgradeHolder,
+    UpgradeLock, User,
 };
 
-use crate::field::{convert_enum, convert_required};
-use crate::{Error, pb};
+use crate::pb;
 
 messages! {
     Cluster {
@@ -20,6 +20,17 @@ messages! {
     }
     RegistryLogin { registry, stack, username, auth, updated_at }
     RootRotation { root_ca, cross_signed_pem, tls_info, join_tokens }
+    PreviousCertificate { digest, accepted_until }
+}
+
+entries! { RemovedNode { node: NodeId => expires_at: Timestamp } }
+entries! {
+    User {
+        name: String => {
+            role, stacks, grants with grant_texts, has_restricted_reads, addresses, certificate_digest,
+            previous_certificates, created_at, expires_at,
+        }
+    }
 }
 
 same!(RaftSpec {
@@ -56,91 +67,18 @@ impl From<pb::UpgradeLock> for UpgradeLock {
     }
 }
 
-impl From<(&NodeId, &Timestamp)> for pb::RemovedNode {
-    fn from((node, expires_at): (&NodeId, &Timestamp)) -> Self {
-        Self { node: Some((*node).into()), expires_at: expires_at.0 }
+/// Grants in their text form.
+mod grant_texts {
+    use model::{Grant, Invalid};
+
+    use crate::Error;
+
+    pub(super) fn encode(grants: &[Grant]) -> Vec<String> {
+        grants.iter().map(ToString::to_string).collect()
     }
-}
 
-impl TryFrom<pb::RemovedNode> for (NodeId, Timestamp) {
-    type Error = Error;
-
-    fn try_from(removed: pb::RemovedNode) -> Result<Self, Error> {
-        let pb::RemovedNode { node, expires_at } = removed;
-        Ok((convert_required(node, "node")?, Timestamp(expires_at)))
-    }
-}
-
-impl From<(&String, &User)> for pb::User {
-    fn from((name, user): (&String, &User)) -> Self {
-        let User {
-            role,
-            stacks,
-            grants,
-            has_restricted_reads,
-            addresses,
-            certificate_digest,
-            previous_certificates,
-            created_at,
-            expires_at,
-        } = user;
-        Self {
-            name: name.clone(),
-            role: pb::UserRole::from(*role).into(),
-            stacks: stacks.clone(),
-            grants: grants.iter().map(ToString::to_string).collect(),
-            certificate_digest: certificate_digest.clone().into(),
-            has_restricted_reads: *has_restricted_reads,
-            addresses: addresses.clone(),
-            previous_certificates: previous_certificates
-                .iter()
-                .map(|it| pb::PreviousCertificate {
-                    digest: it.digest.clone().into(),
-                    accepted_until: it.accepted_until.0,
-                })
-                .collect(),
-            created_at: created_at.0,
-            expires_at: expires_at.0,
-        }
-    }
-}
-
-impl TryFrom<pb::User> for (String, User) {
-    type Error = Error;
-
-    fn try_from(user: pb::User) -> Result<Self, Error> {
-        let pb::User {
-            name,
-            role,
-            stacks,
-            grants,
-            has_restricted_reads,
-            addresses,
-            certificate_digest,
-            previous_certificates,
-            created_at,
-            expires_at,
-        } = user;
-        let grants: Result<Vec<model::Grant>, model::Invalid> =
-            grants.iter().map(|text| text.parse()).collect();
-        let user = User {
-            role: convert_enum(role, "role")?,
-            stacks,
-            grants: grants.map_err(|error| Error::field("grants", error.0))?,
-            certificate_digest: certificate_digest.into(),
-            has_restricted_reads,
-            addresses,
-            previous_certificates: previous_certificates
-                .into_iter()
-                .map(|it| model::PreviousCertificate {
-                    digest: it.digest.into(),
-                    accepted_until: Timestamp(it.accepted_until),
-                })
-                .collect(),
-            created_at: Timestamp(created_at),
-            expires_at: Timestamp(expires_at),
-        };
-        Ok((name, user))
+    pub(super) fn decode(texts: Vec<String>) -> Result<Vec<Grant>, Error> {
+        texts.into_iter().map(|text| text.parse().map_err(|error: Invalid| Error::value(error.0))).collect()
     }
 }
 

@@ -7,6 +7,8 @@ use model::{AddressRecord, DnsName, DnsStatus, Timestamp};
 use crate::field::decode;
 use crate::{Error, pb};
 
+entries! { AddressRecord { address: IpAddr => { ttl_seconds, cached_until, serving_since, failures } } }
+
 impl From<(&String, &DnsName)> for pb::DnsName {
     fn from((name, DnsName { secret, status, records, foreign }): (&String, &DnsName)) -> Self {
         let (failing_since, failure) = match status {
@@ -41,31 +43,5 @@ impl TryFrom<pb::DnsName> for (String, DnsName) {
         let records = decode(records, "records")?;
         let foreign = decode(foreign, "foreign")?;
         Ok((name, DnsName { secret, status, records, foreign }))
-    }
-}
-
-impl From<(&IpAddr, &AddressRecord)> for pb::AddressRecord {
-    fn from((address, record): (&IpAddr, &AddressRecord)) -> Self {
-        let AddressRecord { ttl_seconds, cached_until, serving_since, failures } = *record;
-        Self {
-            address: address.to_string(),
-            ttl_seconds,
-            cached_until: cached_until.0,
-            serving_since: serving_since.map(|time| time.0),
-            failures,
-        }
-    }
-}
-
-impl TryFrom<pb::AddressRecord> for (IpAddr, AddressRecord) {
-    type Error = Error;
-
-    fn try_from(message: pb::AddressRecord) -> Result<Self, Error> {
-        let pb::AddressRecord { address, ttl_seconds, cached_until, serving_since, failures } = message;
-        let (cached_until, serving_since) = (Timestamp(cached_until), serving_since.map(Timestamp));
-        Ok((
-            decode(address, "address")?,
-            AddressRecord { ttl_seconds, cached_until, serving_since, failures },
-        ))
     }
 }

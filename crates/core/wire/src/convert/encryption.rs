@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use model::{Encryption, TunnelKey, TunnelSettings, TunnelStatus};
 
+use crate::Error;
 use crate::assignment::{AssignedDataPath, AssignedTunnel};
-use crate::field::{Field, decode};
-use crate::{Error, pb};
+use crate::field::Field;
 
 messages! {
     Encryption { tunnel, is_disabling, is_confirmed }
@@ -15,19 +15,7 @@ messages! {
     AssignedTunnel { settings, data_path_port }
 }
 
-impl From<(&u64, &TunnelKey)> for pb::TunnelKey {
-    fn from((generation, key): (&u64, &TunnelKey)) -> Self {
-        Self { generation: *generation, public_key: key.encode() }
-    }
-}
-
-impl TryFrom<pb::TunnelKey> for (u64, TunnelKey) {
-    type Error = Error;
-
-    fn try_from(pb::TunnelKey { generation, public_key }: pb::TunnelKey) -> Result<Self, Error> {
-        Ok((generation, decode(public_key, "public_key")?))
-    }
-}
+entries! { TunnelKey { generation: u64 => public_key: TunnelKey } }
 
 impl Field<Bytes> for TunnelKey {
     fn encode(&self) -> Bytes {

@@ -1,20 +1,26 @@
 //! Conversion of enums.
 
+use model::{ForwardingMode, LabelFormat, ProxyProtocolVersion, RunState, SkipReason, StopReason};
+
 use crate::field::{Choice, Field, convert_enum};
 use crate::{Error, pb};
 
-/// Converts between enums that have the same name and variants in `model` and in the protocol.
-macro_rules! enums {
-    ($($name:ident { $($variant:ident),* $(,)? })*) => {$(
-        impl From<model::$name> for pb::$name {
-            fn from(value: model::$name) -> Self {
+/// Converts between a type and an enum of the protocol, from a list with the value for each variant of that enum.
+///
+/// Decoding refuses the variant after `except`.
+macro_rules! mapped_enums {
+    ($($name:ident for $model:ty {
+        $($variant:ident => $($value:ident)::+ $(($inner:path))?),* $(,)?
+    } $(except $refused:ident)?;)*) => {$(
+        impl From<$model> for pb::$name {
+            fn from(value: $model) -> Self {
                 match value {
-                    $(model::$name::$variant => Self::$variant),*
+                    $($($value)::+ $(($inner))? => Self::$variant),*
                 }
             }
         }
 
-        impl Field<i32> for model::$name {
+        impl Field<i32> for $model {
             fn encode(&self) -> i32 {
                 pb::$name::from(*self).into()
             }
@@ -24,15 +30,24 @@ macro_rules! enums {
             }
         }
 
-        impl Choice for model::$name {
+        impl Choice for $model {
             fn from_number(number: i32) -> Option<Self> {
                 match pb::$name::try_from(number).ok()? {
-                    pb::$name::Unspecified => None,
-                    $(pb::$name::$variant => Some(Self::$variant)),*
+                    $(pb::$name::$refused => None,)?
+                    $(pb::$name::$variant => Some($($value)::+ $(($inner))?)),*
                 }
             }
         }
     )*};
+}
+
+/// Converts between enums that have the same name and variants in `model` and in the protocol.
+macro_rules! enums {
+    ($($name:ident { $($variant:ident),* $(,)? })*) => {
+        mapped_enums! {
+            $($name for model::$name { $($variant => model::$name::$variant),* } except Unspecified;)*
+        }
+    };
 }
 
 enums! {
@@ -69,6 +84,36 @@ enums! {
     UpdateOrder { StopFirst, StartFirst }
     UpdateState { Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted }
     VerdictState { Collecting, Due, TooLittleEvidence, Passed, Worse }
+}
+
+mapped_enums! {
+    PortTraffic for ForwardingMode {
+        Bytes => ForwardingMode::Bytes,
+        Http => ForwardingMode::Http,
+        ProxyV1 => ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1),
+        ProxyV2 => ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2),
+    };
+    RouteFormat for Option<LabelFormat> {
+        None => None,
+        Drover => Some(LabelFormat::Drover),
+        Traefik => Some(LabelFormat::Traefik),
+    };
+    RunState for RunState {
+        Queued => RunState::Queued,
+        Running => RunState::Running,
+        Completed => RunState::Completed,
+        Failed => RunState::Failed,
+        StoppingTimeLimit => RunState::Stopping(StopReason::TimeLimit),
+        StoppingReplaced => RunState::Stopping(StopReason::Replaced),
+        StoppedTimeLimit => RunState::Stopped(StopReason::TimeLimit),
+        StoppedReplaced => RunState::Stopped(StopReason::Replaced),
+        SkippedOverlap => RunState::Skipped(SkipReason::Overlap),
+        SkippedQueueFull => RunState::Skipped(SkipReason::QueueFull),
+        SkippedDeadline => RunState::Skipped(SkipReason::Deadline),
+        SkippedMissed => RunState::Skipped(SkipReason::Missed),
+        SkippedSuperseded => RunState::Skipped(SkipReason::Superseded),
+        SkippedPaused => RunState::Skipped(SkipReason::Paused),
+    };
 }
 
 impl From<model::TaskState> for pb::TaskState {

@@ -1,10 +1,10 @@
 //! Conversion of kept images, their assignments and the reports of keepers.
 
-use model::{EndCause, KeeperState, KeptImage, NodeId, ResolvedImage, Version};
+use model::{EndCause, KeeperState, KeptImage, NodeId, ResolvedImage};
 
 use crate::assignment::{AssignedImage, KeeperReport};
-use crate::field::{Choice, convert_required, decode};
-use crate::{Error, pb};
+use crate::field::Choice;
+use crate::pb;
 
 messages! {
     KeptImage {
@@ -15,36 +15,10 @@ messages! {
     KeeperReport { image, requested_at, state, is_in_registry, is_foreign }
 }
 
+entries! { ResolvedImage { architecture: String => { image, based_on } } }
+entries! { Keeper { node: NodeId => state: KeeperState } }
+
 nested!(KeeperState as pb::KeeperState);
-
-impl From<(&String, &ResolvedImage)> for pb::ResolvedImage {
-    fn from((architecture, ResolvedImage { image, based_on }): (&String, &ResolvedImage)) -> Self {
-        Self { architecture: architecture.clone(), image: image.to_string(), based_on: based_on.0 }
-    }
-}
-
-impl TryFrom<pb::ResolvedImage> for (String, ResolvedImage) {
-    type Error = Error;
-
-    fn try_from(resolved: pb::ResolvedImage) -> Result<Self, Error> {
-        let pb::ResolvedImage { architecture, image, based_on } = resolved;
-        Ok((architecture, ResolvedImage { image: decode(image, "image")?, based_on: Version(based_on) }))
-    }
-}
-
-impl From<(&NodeId, &KeeperState)> for pb::Keeper {
-    fn from((node, state): (&NodeId, &KeeperState)) -> Self {
-        Self { node: Some(node.into()), state: Some(state.into()) }
-    }
-}
-
-impl TryFrom<pb::Keeper> for (NodeId, KeeperState) {
-    type Error = Error;
-
-    fn try_from(pb::Keeper { node, state }: pb::Keeper) -> Result<Self, Error> {
-        Ok((convert_required(node, "node")?, convert_required(state, "state")?))
-    }
-}
 
 impl From<&KeeperState> for pb::KeeperState {
     fn from(state: &KeeperState) -> Self {
@@ -74,6 +48,7 @@ impl From<pb::KeeperState> for KeeperState {
 #[cfg(test)]
 mod tests {
     use image_reference::Digest;
+    use model::Version;
 
     use super::*;
 

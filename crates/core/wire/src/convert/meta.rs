@@ -3,30 +3,16 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use model::{Meta, Subnet, Timestamp, Version};
+use model::{Meta, Subnet};
 
 use crate::field::convert_number;
 use crate::{Error, pb};
 
-nested!(Meta as pb::Meta, Duration as pb::Duration, Subnet as pb::Subnet);
-
-impl From<&Meta> for pb::Meta {
-    fn from(meta: &Meta) -> Self {
-        let Meta { version, created_at, updated_at } = meta;
-        Self { version: version.0, created_at: created_at.0, updated_at: updated_at.0 }
-    }
+messages! {
+    Meta { version, created_at, updated_at }
 }
 
-impl From<pb::Meta> for Meta {
-    fn from(meta: pb::Meta) -> Self {
-        let pb::Meta { version, created_at, updated_at } = meta;
-        Self {
-            version: Version(version),
-            created_at: Timestamp(created_at),
-            updated_at: Timestamp(updated_at),
-        }
-    }
-}
+nested!(Duration as pb::Duration, Subnet as pb::Subnet);
 
 impl From<&Duration> for pb::Duration {
     fn from(duration: &Duration) -> Self {

@@ -12,12 +12,14 @@ messages! {
     NodeSpec { name, labels, role, availability }
     NodeStatus { state, message, address with octets, restart_deadline }
     PortFailure { port, protocol, error, since }
+    EngineDescription { version, labels, plugins }
+    TlsInfo { trust_root_pem as root_pem, issuer_subject, issuer_public_key }
 }
 
 same!(Platform { architecture, os });
 same!(Plugin { kind, name });
 
-nested!(NodeDescription as pb::NodeDescription, TlsInfo as pb::TlsInfo);
+nested!(NodeDescription as pb::NodeDescription);
 
 impl From<&NodeDescription> for pb::NodeDescription {
     fn from(description: &NodeDescription) -> Self {
@@ -87,49 +89,13 @@ impl TryFrom<pb::NodeDescription> for NodeDescription {
             generic: convert_list(generic, "generic")?,
             engine: convert_required(engine, "engine")?,
             // Stored descriptions may lack it.
-            tls_info: tls_info.map(Into::into).unwrap_or_default(),
+            tls_info: convert_optional(tls_info, "tls_info")?.unwrap_or_default(),
             volumes: model::VolumeInventory { volumes, removed },
             port_failures: convert_list(port_failures, "port_failures")?,
             host_networks: convert_list(host_networks, "host_networks")?,
             tunnel: convert_optional(tunnel, "tunnel")?,
             path_mtu,
         })
-    }
-}
-
-impl From<&EngineDescription> for pb::EngineDescription {
-    fn from(engine: &EngineDescription) -> Self {
-        let EngineDescription { version, labels, plugins } = engine;
-        Self { version: version.clone(), labels: labels.clone(), plugins: to_messages(plugins) }
-    }
-}
-
-impl From<pb::EngineDescription> for EngineDescription {
-    fn from(engine: pb::EngineDescription) -> Self {
-        let pb::EngineDescription { version, labels, plugins } = engine;
-        Self { version, labels, plugins: plugins.into_iter().map(Into::into).collect() }
-    }
-}
-
-impl From<&TlsInfo> for pb::TlsInfo {
-    fn from(tls_info: &TlsInfo) -> Self {
-        let TlsInfo { trust_root_pem: root_pem, issuer_subject, issuer_public_key } = tls_info;
-        Self {
-            root_pem: root_pem.clone(),
-            issuer_subject: issuer_subject.clone().into(),
-            issuer_public_key: issuer_public_key.clone().into(),
-        }
-    }
-}
-
-impl From<pb::TlsInfo> for TlsInfo {
-    fn from(tls_info: pb::TlsInfo) -> Self {
-        let pb::TlsInfo { root_pem, issuer_subject, issuer_public_key } = tls_info;
-        Self {
-            trust_root_pem: root_pem,
-            issuer_subject: issuer_subject.into(),
-            issuer_public_key: issuer_public_key.into(),
-        }
     }
 }
 

@@ -3,31 +3,12 @@
 use model::{LabelFormat, PortMove, RouteLabels, SecretData};
 
 use crate::assignment::{AssignedCertificate, AssignedRoutes};
-use crate::field::{Choice, convert_enum, convert_number, convert_required, required};
+use crate::field::{convert_enum, convert_number, convert_required, required};
 use crate::{Error, pb};
 
 messages! {
     PortMove { version, former, target }
-}
-
-impl From<Option<LabelFormat>> for pb::RouteFormat {
-    fn from(format: Option<LabelFormat>) -> Self {
-        match format {
-            None => Self::None,
-            Some(LabelFormat::Drover) => Self::Drover,
-            Some(LabelFormat::Traefik) => Self::Traefik,
-        }
-    }
-}
-
-impl Choice for Option<LabelFormat> {
-    fn from_number(number: i32) -> Option<Self> {
-        Some(match pb::RouteFormat::try_from(number).ok()? {
-            pb::RouteFormat::None => None,
-            pb::RouteFormat::Drover => Some(LabelFormat::Drover),
-            pb::RouteFormat::Traefik => Some(LabelFormat::Traefik),
-        })
-    }
+    AssignedCertificate { host, pem, key_authorization }
 }
 
 impl From<&AssignedRoutes> for pb::AssignedRoutes {
@@ -79,21 +60,5 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
             port_moves: port_moves.into_iter().map(PortMove::try_from).collect::<Result<_, _>>()?,
             secrets: secrets.into_iter().map(|(name, data)| (name, SecretData(data.into()))).collect(),
         })
-    }
-}
-
-impl From<&AssignedCertificate> for pb::AssignedCertificate {
-    fn from(AssignedCertificate { host, pem, key_authorization }: &AssignedCertificate) -> Self {
-        Self {
-            host: host.clone(),
-            pem: pem.as_ref().map(|pem| pem.0.clone().into()),
-            key_authorization: key_authorization.clone(),
-        }
-    }
-}
-
-impl From<pb::AssignedCertificate> for AssignedCertificate {
-    fn from(pb::AssignedCertificate { host, pem, key_authorization }: pb::AssignedCertificate) -> Self {
-        Self { host, pem: pem.map(|pem| SecretData(pem.into())), key_authorization }
     }
 }

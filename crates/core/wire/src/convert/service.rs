@@ -2,7 +2,7 @@
 
 use model::{
     MiddlewareOrigin, MiddlewareUse, Mode, RecordedRisk, RiskFinding, ScalingDecision, Service, ServiceSpec,
-    SpecVersion, TaskSpec, Timestamp, Tuning, Version,
+    SpecVersion, TaskSpec, Tuning, Version,
 };
 
 use super::service_revisions::RevisionFields;
@@ -13,6 +13,7 @@ use crate::{Error, pb};
 
 messages! {
     TaskSpec { container, resources, restart, placement, networks, log_driver, force_update }
+    ScalingDecision { based_on, at, from, to, reason, idle_slots }
 }
 
 same!(NetworkAttachment { target, aliases, driver_opts });
@@ -118,7 +119,7 @@ impl TryFrom<pb::Service> for Service {
                 .collect(),
             created_by,
             recorded_risks: recorded_risks.into_iter().filter_map(known_risk).collect(),
-            scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
+            scaling_decisions: convert_list(scaling_decisions, "scaling_decisions")?,
         })
     }
 }
@@ -166,34 +167,6 @@ impl From<&MiddlewareOrigin> for pb::MiddlewareOrigin {
 impl From<pb::MiddlewareOrigin> for MiddlewareOrigin {
     fn from(pb::MiddlewareOrigin { name, is_stack }: pb::MiddlewareOrigin) -> Self {
         if is_stack { Self::Stack(name) } else { Self::Service(name) }
-    }
-}
-
-impl From<&ScalingDecision> for pb::ScalingDecision {
-    fn from(decision: &ScalingDecision) -> Self {
-        let ScalingDecision { based_on, at, from, to, reason, idle_slots } = decision;
-        Self {
-            based_on: based_on.0,
-            at: at.0,
-            from: *from,
-            to: *to,
-            reason: reason.clone(),
-            idle_slots: idle_slots.iter().copied().collect(),
-        }
-    }
-}
-
-impl From<pb::ScalingDecision> for ScalingDecision {
-    fn from(decision: pb::ScalingDecision) -> Self {
-        let pb::ScalingDecision { based_on, at, from, to, reason, idle_slots } = decision;
-        Self {
-            based_on: Version(based_on),
-            at: Timestamp(at),
-            from,
-            to,
-            reason,
-            idle_slots: idle_slots.into_iter().collect(),
-        }
     }
 }
 

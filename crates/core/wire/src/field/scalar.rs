@@ -70,6 +70,16 @@ impl Field<u32> for Option<NonZeroU32> {
     }
 }
 
+impl Field<Bytes> for Vec<u8> {
+    fn encode(&self) -> Bytes {
+        self.clone().into()
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, Error> {
+        Ok(bytes.into())
+    }
+}
+
 impl Field<u32> for Ipv4Addr {
     fn encode(&self) -> u32 {
         self.to_bits()
