@@ -71,7 +71,7 @@ mod tests {
                 has_crlf: true,
                 is_target_file: true,
             });
-            assert_eq!(detail.is_some(), (1..=12).contains(&kind));
+            assert_eq!(detail.is_some(), (1..=13).contains(&kind));
             let err = StatusText::with_detail("failed", detail);
             let status = TaskStatus { err, ..TaskStatus::new(TaskState::Failed, Timestamp(1), "") };
 
