@@ -78,6 +78,8 @@ impl Copies {
         let Some(User { volume, service, .. }) = User::of(assignment) else { return Vec::new() };
         let running = self.users_of(&volume).filter(|(_, user)| user.is_running);
         let to_user = |(task, user): (TaskId, &User)| VolumeUser {
+            evidence: agent::ServerEvidence::default(),
+            is_older: true,
             task,
             container: user.container.clone(),
             volume: volume.clone(),
