@@ -67,7 +67,13 @@ pub(super) fn read(reader: &mut Reader<'_>) -> BackupLabels {
 pub(crate) fn validate(spec: &ServiceSpec) -> Result<(), Invalid> {
     let BackupLabels { all, by_volume } = &spec.labels.extensions().backup;
     let named = || spec.mounts().filter(|mount| mount.named_volume().is_some());
-    if let Some(volume) = by_volume.keys().find(|volume| named().all(|mount| mount.source != **volume)) {
+    let is_mounted = |name: &str| {
+        let mut paths = spec.mounts().filter_map(crate::Mount::host_path);
+        named().any(|mount| mount.source == name)
+            || crate::is_host_directory(name)
+                && paths.any(|path| std::path::Path::new(path).starts_with(name))
+    };
+    if let Some(volume) = by_volume.keys().find(|volume| !is_mounted(volume)) {
         return Err(Invalid::because(format!(
             "the service has backup labels for the volume {volume}, which it does not mount: use the full name of the \
              volume, or remove them"
