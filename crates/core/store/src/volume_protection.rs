@@ -26,7 +26,8 @@ impl View {
         };
         let names = binding.copies.values().flat_map(|copy| copy.replicas.keys());
         let mut users = names.filter_map(|name| self.service_by_name(name)).peekable();
-        self.may_bind_host_path(spec) && (users.peek().is_none() || users.any(|user| is_related(&user.spec)))
+        self.may_bind_written_directory(spec)
+            && (users.peek().is_none() || users.any(|user| is_related(&user.spec)))
     }
 
     /// Returns those of the bound directories that the service lists or that have a database. Backups save them, and risks
@@ -57,6 +58,11 @@ impl View {
             && spec.mode.has_slots()
             && !extensions.has_volumes_per_node
             && !extensions.accepts(Risk::SplitDirectory)
+    }
+
+    /// Returns `true` if written files suffice for that. With fencing, a service says that its nodes share the storage.
+    pub fn may_bind_written_directory(&self, spec: &ServiceSpec) -> bool {
+        self.may_bind_host_path(spec) && spec.labels.extensions().task.fencing_timeout.is_none()
     }
 
     /// Returns `true` if a service gets a slot volume once a node finds a database in its anonymous volumes.

@@ -25,7 +25,7 @@ pub(crate) fn of_next_task(
     }
     // The running task may write its first file to a host directory after its successor has been placed.
     if spec.replicas() == Some(1)
-        && view.may_bind_host_path(spec)
+        && view.may_bind_written_directory(spec)
         && spec.mounts().any(|mount| mount.writable_host_directory().is_some())
     {
         inheritance.anonymous_node = inheritance.anonymous_node.or(running.and_then(|task| task.node));

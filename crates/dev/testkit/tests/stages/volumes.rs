@@ -186,6 +186,7 @@ fn replica_that_has_written_to_a_host_directory_waits_for_its_node() {
         ("volume-bind=/data", "wrote=/data", "-"),
         ("bind=/data", "", "b"),
         ("bind=/data drover.volumes=per-node", "wrote=/data", "b"),
+        ("bind=/data drover.fencing.timeout=30s", "wrote=/data", "b"),
         ("bind=/var/log/app", "wrote=/var/log/app", "b"),
     ] {
         let state = format!("cluster | app {service} : 1→a running {task}");

@@ -146,7 +146,8 @@ fn adopt_written_directories(bindings: &mut Bindings<'_>, service: &Service, tas
 /// Returns `true` if a service writes to a host directory that no other rule binds.
 fn is_unsaved_directory(view: &View, service: &Service, path: &str) -> bool {
     let mut mounts = service.spec.mounts().filter(|mount| mount.writable_host_directory() == Some(path));
-    mounts.any(|mount| view.saved_directories(&service.spec, std::slice::from_ref(mount)).is_empty())
+    view.may_bind_written_directory(&service.spec)
+        && mounts.any(|mount| view.saved_directories(&service.spec, std::slice::from_ref(mount)).is_empty())
 }
 
 /// Binds the slot volume into which a node has moved the anonymous volumes of a task.

@@ -207,7 +207,12 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
     let listed = services.values().flat_map(|service| &service.host_directories);
     let mut host_directories: BTreeMap<_, _> =
         listed.map(|path| (PathBuf::from(path), BTreeSet::new())).collect();
-    for copy in copies.iter().filter(|copy| model::is_host_directory(copy.name)) {
+    // That some replica has written below `/srv` says nothing about the place of a project in it.
+    let is_unrelated = |path: &str| {
+        view.volume_binding(path).is_some_and(|binding| binding.is_written && binding.databases.is_empty())
+            && sources.iter().all(|source| source.mount.source.as_os_str() != path)
+    };
+    for copy in copies.iter().filter(|copy| model::is_host_directory(copy.name) && !is_unrelated(copy.name)) {
         host_directories.entry(PathBuf::from(copy.name)).or_default().insert(copy.node.id.to_string());
     }
     Facts {
