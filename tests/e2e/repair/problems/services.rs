@@ -97,7 +97,7 @@ fn remedies_and_the_forecast_of_a_removal_protect_the_data_of_a_volume() {
         .says(&["volume data is on w1, which is down", "without its data"])
         .repair("start w1", || {
             let (worker, manager) = (forecast("w1"), forecast("m1"));
-            assert!(worker.contains("would then wait") && worker.contains(r#""m1":1"#), "{worker}");
+            assert!(worker.contains("would then wait") && worker.contains("data was removed"), "{worker}");
             assert!(manager.contains("must be demoted"), "{manager}");
             lab.run_lab("start", &["w1"]).success();
         })

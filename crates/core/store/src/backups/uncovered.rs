@@ -127,6 +127,12 @@ fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, Uncovere
 /// Returns `true` if a mount is in a host directory that backups save, or will once a task has used it.
 fn is_in_saved_directory(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
     let directories = view.saved_directories(spec, std::slice::from_ref(mount));
-    view.binds_replicas(spec)
-        && directories.iter().any(|directory| Path::new(&mount.source).starts_with(directory))
+    let is_own = view.binds_replicas(spec)
+        && directories.iter().any(|directory| Path::new(&mount.source).starts_with(directory));
+    // Another service may list the directory.
+    let is_saved = |binding: &std::sync::Arc<model::VolumeBinding>| {
+        view.is_bound_to_directory(spec, &binding.name)
+            && binding.copies.values().all(|copy| view.is_directory_saved(&binding.name, copy))
+    };
+    is_own || mount.host_path().and_then(|path| view.volume_binding(path)).is_some_and(is_saved)
 }

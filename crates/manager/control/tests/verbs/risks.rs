@@ -554,7 +554,7 @@ fn binding_knows_its_database_while_no_task_runs() {
 fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() {
     let mut view = two_nodes("db volume=data image=redis");
     let mut helper = spec("backup volume=data image=redis restart=none");
-    helper.task.container.args = vec!["chown".into()];
+    helper.task.container.args = vec!["backup-loop".into()];
     assert_eq!(safety::risks(&view, &helper, &RiskFacts::default()).len(), 1);
 
     store_spec(&mut view, helper.clone());

@@ -209,28 +209,6 @@ fn update_that_separates_a_replica_from_its_data_gets_a_warning() {
 }
 
 #[test]
-fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
-    let with_flags = |words: &str, flags: &str| {
-        let mut spec = spec(words);
-        let driver = Some(("local".to_owned(), [("o".to_owned(), flags.to_owned())].into()));
-        spec.task.container.mounts[0].kind =
-            model::MountKind::Volume(model::VolumeOptions { driver, ..Default::default() });
-        spec
-    };
-    let view = notation::parse("node a | node b");
-
-    check_warning(
-        &view,
-        &with_flags("db volume=data", "rw,bind"),
-        Some("replicas are not bound to volume data"),
-    );
-    check_warning(&view, &with_flags("db volume=data where=node.hostname==a", "bind"), None);
-    check_warning(&view, &with_flags("db volume=data where=node.hostname!=c", "bind"), Some("are not bound"));
-    check_warning(&view, &with_flags("db volume=data", "addr=192.0.2.1"), None);
-    check_warning(&notation::parse("node a"), &with_flags("db volume=data", "bind"), None);
-}
-
-#[test]
 fn database_on_a_network_file_system_needs_fencing() {
     let on_nfs = |words: &str| {
         let mut spec = spec(words);

@@ -24,13 +24,13 @@ impl Filter for Confinement {
     }
 
     fn summarize(&self, nodes: usize) -> String {
-        format!("{} too old to confine tasks until `drover backup resume`", count_nodes(nodes))
+        format!("{} too old to confine tasks until `backup resume`", count_nodes(nodes))
     }
 
     fn explain(&self, _: &View, _: &SchedulingRequest, _: &Candidate) -> Reason {
         Reason::new(
             "is too old to confine the tasks of a restored cluster",
-            "upgrade it or, unless this is a rehearsal, run `drover backup resume`",
+            "upgrade it or, unless this is a rehearsal, run `backup resume`",
         )
     }
 }
