@@ -36,7 +36,8 @@ pub struct VolumeBinding {
     pub databases: Vec<BoundDatabase>,
     /// Written by: `control`, with the cutover that makes the copy.
     pub adoption: Option<Adoption>,
-    /// Set for a host directory that binds replicas because one has written files there. Written by: `scheduler`.
+    /// Set for a host directory that binds replicas also without a label or a database, because one has written files there
+    /// or it was bound by a command. Written as `copies`.
     pub is_written: bool,
     /// The latest restores and reverts, oldest first. Written by: `control`, with their cutovers.
     pub restores: Vec<PastRestore>,

@@ -57,6 +57,7 @@ pub fn bind(
     // Not pending: the planner releases such a copy while no task is assigned to it.
     let state = CopyState::Created(volume.and_then(|volume| volume.id));
     binding.rebind(source.unwrap_or(target.id), target.id, state);
+    binding.is_written |= is_first && view.format() >= model::FormatVersion::V7;
     // This cancels moves, whose leftovers may now be the only copies of their data.
     binding.obsolete.clear();
     Ok((vec![Change::Put(binding.into())], warnings))

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    GenericResource, Mount, NodeId, StatusText, Task, TaskState, TaskTemplate, TaskVolume, Timestamp,
+    GenericResource, Mount, NodeId, ServiceId, StatusText, Task, TaskState, TaskTemplate, TaskVolume,
+    Timestamp,
 };
 use store::{Draft, Priority, TaskKey, Touched, View};
 
@@ -133,6 +134,8 @@ struct Pass<'a> {
     named_resources: NamedResources,
     bindings: Bindings<'a>,
     decisions: Vec<(TaskKey, Decision)>,
+    /// The node to which this pass has last assigned a task, for each service with a mount that can bind it.
+    last_nodes: BTreeMap<ServiceId, NodeId>,
     unassigned: Vec<(TaskGroup, Vec<&'a Arc<Task>>)>,
     assigned_message: StatusText,
     confirmed_message: StatusText,
@@ -148,6 +151,7 @@ impl<'a> Pass<'a> {
             named_resources: NamedResources::default(),
             bindings: Bindings::new(view),
             decisions: Vec::with_capacity(task_count),
+            last_nodes: BTreeMap::new(),
             unassigned: Vec::new(),
             assigned_message: ASSIGNED_MESSAGE.into(),
             confirmed_message: CONFIRMED_MESSAGE.into(),
@@ -234,7 +238,8 @@ impl<'a> Pass<'a> {
     }
 
     fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
-        let tasks = self.follow_anonymous_volumes(&group, spec, tasks);
+        let mut tasks = self.follow_anonymous_volumes(&group, spec, tasks);
+        self.follow_other_services(&group, spec, &mut tasks);
         let (mut preassigned, tasks): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| task.node.is_some());
         if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut preassigned) {
@@ -291,6 +296,7 @@ impl<'a> Pass<'a> {
         let has_volumes = spec.mounts().any(Mount::can_bind_replica);
         let mut volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
         self.add_directories_of_predecessor(spec, task, node, &mut volumes);
+        self.last_nodes.extend(has_volumes.then_some((task.service, node)));
         let generic = self.named_resources.assign(self.view, node, spec);
         self.node_set.add_names(node, &generic);
         let message = self.assigned_message.clone();

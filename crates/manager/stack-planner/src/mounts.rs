@@ -3,6 +3,7 @@
 //! `facts` collects what the cluster and the client have, `decision` chooses what each mount becomes, and `conversion`
 //! changes the specs, with the archives that `volume_source` chooses.
 
+mod absolute_paths;
 mod adoption;
 mod conversion;
 mod decision;
@@ -98,18 +99,29 @@ impl Planner<'_> {
             self.queries.nodes.host_paths = nodes::queries(&facts, &decisions, &project.host_paths, changes);
             return ProjectFiles::default();
         };
-        let mut missing = Vec::new();
+        let (mut missing, mut bindings) = (Vec::new(), BTreeMap::new());
         if let Some((of_project, of_host_paths)) = answers.split_first() {
             facts.nodes.clone_from(of_project);
-            for (mount, nodes) in project.host_paths.iter().zip(of_host_paths) {
+            let absolute = || project.host_paths.iter().zip(of_host_paths);
+            bindings = absolute_paths::first_bindings(self.view, absolute(), changes);
+            for (mount, nodes) in absolute() {
+                // Only the node of a bound directory needs the path.
+                let path = mount.source.to_string_lossy();
+                let is_single =
+                    changes.iter().any(|it| it.spec.name == mount.service && facts::is_single(&it.spec));
+                if is_single && (bindings.contains_key(&*path) || self.view.volume_binding(&path).is_some()) {
+                    continue;
+                }
                 missing.extend(host_paths::missing_path(mount, &mount.source, &Vec::from_iter(nodes)));
             }
         }
         self.warn_of_mounts(missing);
         if decisions.is_empty() {
-            return ProjectFiles::default();
+            return ProjectFiles { bindings, ..ProjectFiles::default() };
         }
-        Converter::new(self, &facts, &decisions, changes).convert_services(changes)
+        let mut files = Converter::new(self, &facts, &decisions, changes).convert_services(changes);
+        bindings.append(&mut files.bindings);
+        ProjectFiles { bindings, ..files }
     }
 
     fn warn_of_mounts(&mut self, messages: Vec<MountMessage>) {

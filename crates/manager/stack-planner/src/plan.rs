@@ -155,7 +155,8 @@ impl Planner<'_> {
         let adopted = self.output.adoptions.iter().map(|adoption| (&adoption.volume, &adoption.node_id));
         for (name, node) in adopted.chain(&files.bindings) {
             let Ok(node) = node.parse() else { continue };
-            let mut binding = VolumeBinding::new(name);
+            let mut binding =
+                VolumeBinding { is_written: model::is_host_directory(name), ..VolumeBinding::new(name) };
             binding.copies.entry(node).or_default().state = CopyState::Created(None);
             view.apply_unchecked(&Change::Put(binding.into()));
         }

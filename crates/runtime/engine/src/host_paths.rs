@@ -55,6 +55,12 @@ impl Engine {
         run_blocking(move || volume::host_directory::id_if_written(&path, since)).await
     }
 
+    /// Returns the id of a host directory that has files.
+    pub async fn filled_directory_id(&self, path: &str) -> Option<VolumeId> {
+        let path = self.docker_directory().source(Path::new(path));
+        run_blocking(move || volume::host_directory::id_if_written(&path, std::time::UNIX_EPOCH)).await
+    }
+
     /// Returns `true` if a host directory has the data of the one with this id.
     pub async fn has_directory(&self, path: &str, id: VolumeId) -> bool {
         let path = self.docker_directory().source(Path::new(path));

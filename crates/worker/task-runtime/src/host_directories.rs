@@ -20,7 +20,12 @@ pub async fn newly_written(
 ) -> Vec<TaskVolume> {
     let (container, mut written) = (container_id(assignment.task.id), Vec::new());
     for path in unwritten(assignment, last) {
-        if let Some(id) = engine.written_directory_id(&container, path).await {
+        // The files of a bound directory are the data of the replica, whoever has written them.
+        let id = match assignment.task.volumes.iter().any(|volume| volume.name == path) {
+            true => engine.filled_directory_id(path).await,
+            false => engine.written_directory_id(&container, path).await,
+        };
+        if let Some(id) = id {
             written.push(TaskVolume { name: path.to_owned(), id: Some(id) });
         }
     }

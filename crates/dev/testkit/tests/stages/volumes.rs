@@ -222,6 +222,18 @@ fn directory_without_a_binding_of_its_own_is_checked_too() {
 }
 
 #[test]
+fn services_of_a_stack_start_together_on_a_host_directory_before_it_is_written() {
+    for (stack, expected) in [("shop", "a"), ("blog", "b")] {
+        let state = format!("cluster | web stack=shop bind=/up : 1→a running | app stack={stack} bind=/up");
+
+        assert_eq!(nodes(&state, &[]), expected, "{stack}");
+    }
+    let new = run("cluster | web stack=shop bind=/up | app stack=shop bind=/up", &[]);
+    let web = new.view.tasks_of_service(new.view.service_by_name("web").unwrap().id).next().unwrap();
+    assert_eq!(live_tasks(&new)[0].node, web.node);
+}
+
+#[test]
 fn further_replicas_share_a_written_directory_while_its_node_has_room() {
     for (settings, expected) in [("", "aa"), ("host=80:80", "ab")] {
         let state = format!("cluster | app bind=/data {settings} : 1→a running wrote=/data");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, Mount, NodeId, Task, TaskTemplate, TaskVolume};
+use model::{FormatVersion, Mount, NodeId, Service, Task, TaskTemplate, TaskVolume};
 
 use super::Pass;
 use crate::group::TaskGroup;
@@ -11,6 +11,46 @@ use crate::request::competes_for_room;
 use crate::volume::{Location, is_single_replica, last_started};
 
 impl<'a> Pass<'a> {
+    /// Assigns a single replica to the node of another one of its stack that mounts the same host directory, if it fits there.
+    /// Otherwise each would be bound to the files that it writes on its own node.
+    pub(super) fn follow_other_services(
+        &mut self,
+        group: &TaskGroup,
+        spec: &TaskTemplate,
+        tasks: &mut Vec<&'a Arc<Task>>,
+    ) {
+        let Some(node) = self.node_of_other_service(spec) else { return };
+        tasks.retain(|task| {
+            let fits =
+                task.node.is_none() && group.confirm(&mut self.node_set, &[node]).iter().all(Result::is_ok);
+            if fits {
+                self.assign_to(group, spec, task, node);
+            }
+            !fits
+        });
+    }
+
+    fn node_of_other_service(&self, spec: &TaskTemplate) -> Option<NodeId> {
+        let view = self.view;
+        let may_be_bound =
+            |it: &&Arc<Service>| is_single_replica(it) && view.may_bind_written_directory(&it.spec);
+        let own = view.service(spec.id.service).filter(may_be_bound)?;
+        let stack = own.spec.stack()?;
+        let reads_from = |reader: &Service, writer: &Service| {
+            let mut written = writer.spec.mounts().filter_map(Mount::writable_host_directory);
+            written.any(|path| reader.spec.mounts().any(|mount| mount.host_directory() == Some(path)))
+        };
+        let others = view.services().filter(|it| it.id != own.id && it.spec.stack() == Some(stack));
+        let mut sharing = others.filter(may_be_bound).filter(|it| reads_from(own, it) || reads_from(it, own));
+        sharing.find_map(|other| {
+            let placed = view.tasks_of_service(other.id).filter(|task| task.node.is_some());
+            self.last_nodes
+                .get(&other.id)
+                .copied()
+                .or(placed.max_by_key(|task| task.meta.created_at).and_then(|it| it.node))
+        })
+    }
+
     /// Lets the node also check the directories without a binding of their own that the last task has used there: those of a
     /// global database, and those inside a listed directory.
     pub(super) fn add_directories_of_predecessor(

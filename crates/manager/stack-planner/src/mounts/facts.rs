@@ -212,8 +212,11 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         view.volume_binding(path).is_some_and(|binding| binding.is_written && binding.databases.is_empty())
             && sources.iter().all(|source| source.mount.source.as_os_str() != path)
     };
-    for copy in copies.iter().filter(|copy| model::is_host_directory(copy.name) && !is_unrelated(copy.name)) {
-        host_directories.entry(PathBuf::from(copy.name)).or_default().insert(copy.node.id.to_string());
+    for copy in copies.iter().filter(|copy| model::is_host_directory(copy.name)) {
+        let path = PathBuf::from(copy.name);
+        if host_directories.contains_key(&path) || !is_unrelated(copy.name) {
+            host_directories.entry(path).or_default().insert(copy.node.id.to_string());
+        }
     }
     Facts {
         orphans: names.filter(|name| !specs.contains_key(name) && !removed.contains(name)).collect(),
