@@ -26,6 +26,7 @@ class Swarm(TestCase):
         restored = send(worker, "POST", "/drover/swarm/restore", params=address, headers=passphrase, data=backup).json()
         self.assertEqual({listed.id for listed in worker.nodes.list()}, {node, restored["NodeID"]})
         self.assertEqual((restored["Backup"]["Nodes"], restored["Backup"]["Autolock"]), (1, True))
+        send(worker, "POST", "/drover/backups/resume")
         self.restore_worker_from_a_target(before["NodeAddr"])
         worker.swarm.leave(force=True)
         token = manager.api.inspect_swarm()["JoinTokens"]["Worker"]

@@ -41,7 +41,10 @@ pub(super) fn first_bindings<'a>(
 
 /// Returns `true` for a single replica that may be bound, and does not run on another node.
 fn can_bind(view: &View, change: &ServiceChange<'_>, node_id: &str) -> bool {
-    let tasks = change.current.into_iter().flat_map(|service| view.tasks_of_service(service.id));
+    let tasks = view
+        .service_by_name(&change.spec.name)
+        .into_iter()
+        .flat_map(|service| view.tasks_of_service(service.id));
     let mut nodes =
         tasks.filter(|task| task.running_since.is_some() && task.is_live()).filter_map(|task| task.node);
     is_single(&change.spec)
