@@ -11,11 +11,7 @@ fn replica_stays_with_its_written_directory_and_waits_for_its_disk() {
     Client { lab, host: "m1", program: "drover" }.load("busybox");
     let (disk, path) = (format!("{parent}/disk"), format!("{parent}/uploads"));
     for host in ["m1", "w1"] {
-        lab.sh(
-            host,
-            &format!("mkdir {disk} {path} && mount -t tmpfs disk {disk} && mount --bind {disk} {path}"),
-        )
-        .success();
+        lab.sh(host, &format!("mkdir {disk} {path} && mount --bind {disk} {path}")).success();
     }
     let flags =
         format!("--stop-signal KILL --restart-delay 100ms --mount type=bind,source={path},target=/uploads");

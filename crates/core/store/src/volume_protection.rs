@@ -1,6 +1,10 @@
 //! The rules that keep replicas with their data: which mounts bind them, and how many copies and servers these have.
 
-use model::{AnonymousVolumes, BoundCopy, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name};
+use std::sync::Arc;
+
+use model::{
+    AnonymousVolumes, BoundCopy, Mount, Risk, Service, ServiceSpec, Task, TaskTemplateId, slot_volume_name,
+};
 
 use crate::View;
 
@@ -17,17 +21,24 @@ impl View {
     }
 
     /// Returns `true` if a service needs the files that a replica has written to a host directory: it is that service, one of
-    /// its stack, or the successor of a removed one. Other services use the path for files of their own.
+    /// its stack, or the successor of a removed one. Other services use the path for files of their own, and so do several
+    /// replicas that run on other nodes already.
     fn shares_written_directory(&self, spec: &ServiceSpec, path: &str) -> bool {
-        let Some(binding) = self.volume_binding(path).filter(|it| it.is_written) else { return false };
-        let stack = spec.labels.get(model::STACK_LABEL);
-        let is_related = |user: &ServiceSpec| {
-            user.name == spec.name || stack.is_some() && user.labels.get(model::STACK_LABEL) == stack
+        let binding =
+            self.volume_binding(path).filter(|it| it.is_written && self.may_bind_written_directory(spec));
+        let Some(binding) = binding else { return false };
+        let names = || binding.copies.values().flat_map(|copy| copy.replicas.keys());
+        if names().any(|name| *name == spec.name) {
+            return true;
+        }
+        let is_spread = |service: &Arc<Service>| {
+            let mut nodes = self.tasks_of_service(service.id).filter_map(|task| task.node);
+            spec.replicas() > Some(1) && nodes.any(|node| !binding.copies.contains_key(&node))
         };
-        let names = binding.copies.values().flat_map(|copy| copy.replicas.keys());
-        let mut users = names.filter_map(|name| self.service_by_name(name)).peekable();
-        self.may_bind_written_directory(spec)
-            && (users.peek().is_none() || users.any(|user| is_related(&user.spec)))
+        let is_of_stack = |user: &Arc<Service>| spec.stack().is_some() && user.spec.stack() == spec.stack();
+        let mut users = names().filter_map(|name| self.service_by_name(name)).peekable();
+        (users.peek().is_none() || users.any(is_of_stack))
+            && !self.service_by_name(&spec.name).is_some_and(is_spread)
     }
 
     /// Returns those of the bound directories that the service lists or that have a database. Backups save them, and risks

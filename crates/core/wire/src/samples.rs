@@ -224,6 +224,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                     model::MountReport {
                         exclusive: vec!["/db".into()],
                         nested_databases: vec!["/db".into()],
+                        mounted_directories: vec!["/mnt".into()],
                         anonymous: vec!["/tmp".into()],
                         written: vec!["/files".into()],
                         populated: vec!["/modules".into()],

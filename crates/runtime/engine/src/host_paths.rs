@@ -58,7 +58,13 @@ impl Engine {
     /// Returns the id of a host directory that has files.
     pub async fn filled_directory_id(&self, path: &str) -> Option<VolumeId> {
         let path = self.docker_directory().source(Path::new(path));
-        run_blocking(move || volume::host_directory::id_if_written(&path, std::time::UNIX_EPOCH)).await
+        run_blocking(move || volume::host_directory::id_if_filled(&path)).await
+    }
+
+    /// Returns `true` if a host path has files on another file system than the root.
+    pub async fn is_mounted_with_files(&self, path: &str) -> bool {
+        let path = self.docker_directory().source(Path::new(path));
+        run_blocking(move || volume::host_directory::is_mounted_with_files(&path)).await
     }
 
     /// Returns `true` if a host directory has the data of the one with this id.

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use model::VolumeId;
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
 use crate::is_on_network_storage;
 
@@ -22,7 +23,7 @@ const TICK_MAX: Duration = Duration::from_millis(10);
 /// Returns the id of a path on a local disk in which a file was written since a time. One that is too large to be searched
 /// counts as written.
 pub fn id_if_written(path: &Path, since: SystemTime) -> Option<VolumeId> {
-    if is_on_network_storage(path).ok()? {
+    if is_on_network_storage(path).ok()? || is_in_memory(path) {
         return None;
     }
     // An archive or an upload may set the time of modification to the past.
@@ -32,15 +33,41 @@ pub fn id_if_written(path: &Path, since: SystemTime) -> Option<VolumeId> {
     if may_have_file(path, is_written) { id(path) } else { None }
 }
 
+/// Returns the id of a path on this host that has files.
+pub fn id_if_filled(path: &Path) -> Option<VolumeId> {
+    id(path).filter(|_| is_on_network_storage(path).is_ok_and(|is_shared| !is_shared) && has_files(path))
+}
+
+/// Returns `true` if a path has files on another file system than the root, which may be mounted late after a reboot.
+pub fn is_mounted_with_files(path: &Path) -> bool {
+    id(path).is_some_and(is_separate) && has_files(path)
+}
+
 /// Returns `true` if a path is the directory with this id, or a plausible copy of it.
 pub fn has_data_of(path: &Path, bound: VolumeId) -> bool {
-    id(path).is_some_and(|found| is_same_data(bound, found, || may_have_file(path, |_| true)))
+    if bound == VolumeId::MOUNTED_DIRECTORY {
+        // A missing path rejects the task, whose successor may find the files on another node.
+        return id(path).is_none_or(is_separate) || has_files(path);
+    }
+    // Nobody expects the files of a tmpfs after a reboot.
+    id(path).is_some_and(|found| is_same_data(bound, found, || is_in_memory(path) || has_files(path)))
+}
+
+fn is_separate(id: VolumeId) -> bool {
+    id.bits() & SEPARATE_FILE_SYSTEM != 0
+}
+
+fn has_files(path: &Path) -> bool {
+    may_have_file(path, |_| true)
+}
+
+fn is_in_memory(path: &Path) -> bool {
+    statfs(path).is_ok_and(|status| status.filesystem_type() == TMPFS_MAGIC)
 }
 
 /// Another directory with files was put there by someone, as from an archive, unless it lies beneath the mount point of a disk
 /// that is missing.
 fn is_same_data(bound: VolumeId, found: VolumeId, has_files: impl FnOnce() -> bool) -> bool {
-    let is_separate = |id: VolumeId| id.bits() & SEPARATE_FILE_SYSTEM != 0;
     let is_disk_missing = is_separate(bound) && !is_separate(found);
     bound == found || !is_disk_missing && has_files()
 }
@@ -83,6 +110,20 @@ mod tests {
 
     use super::*;
 
+    /// `/tmp` may be a tmpfs.
+    const ON_DISK: &str = "/var/tmp";
+
+    #[test]
+    fn files_in_memory_bind_nothing_and_are_not_missed() {
+        let [before, after] = [(); 2].map(|()| tempfile::tempdir_in("/dev/shm").unwrap());
+        fs::write(before.path().join("segment"), "video").unwrap();
+
+        assert_eq!(id_if_written(before.path(), SystemTime::UNIX_EPOCH), None);
+        assert!(is_mounted_with_files(before.path()) && !is_mounted_with_files(after.path()));
+        assert!(has_data_of(after.path(), id_if_filled(before.path()).unwrap()));
+        assert!(has_data_of(after.path(), VolumeId::MOUNTED_DIRECTORY));
+    }
+
     #[test]
     fn other_directory_passes_only_with_files_and_without_a_missing_disk() {
         let [on_root, other_on_root, on_disk, on_other_disk] = [2, 4, 3, 5].map(VolumeId::from_bits);
@@ -102,7 +143,7 @@ mod tests {
 
     #[test]
     fn only_a_new_regular_file_makes_a_directory_written() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir_in(ON_DISK).unwrap();
         let (path, since) = (directory.path(), SystemTime::now());
         fs::create_dir_all(path.join("2027/01")).unwrap();
         let _socket = UnixListener::bind(path.join("api")).unwrap();
@@ -116,7 +157,7 @@ mod tests {
 
     #[test]
     fn directory_that_is_too_large_to_search_counts_as_written() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir_in(ON_DISK).unwrap();
         for number in 0..=ENTRIES_MAX {
             fs::write(directory.path().join(number.to_string()), "").unwrap();
         }
@@ -126,7 +167,7 @@ mod tests {
 
     #[test]
     fn emptied_directory_stays_the_same_and_a_new_empty_one_does_not() {
-        let parent = tempfile::tempdir().unwrap();
+        let parent = tempfile::tempdir_in(ON_DISK).unwrap();
         let path = parent.path().join("uploads");
         fs::create_dir(&path).unwrap();
         let bound = id(&path).unwrap();

@@ -175,7 +175,7 @@ impl Runner {
             }
             Ok(()) => {
                 self.status.container = Some(ContainerStatus { pid: 0, exit_code: 0 });
-                self.status.mounts = runtime.mount_report(assignment.task.id).await.map(Arc::new);
+                self.examine_mounts(&assignment).await;
                 self.report(TaskState::Ready, "prepared", "");
             }
             Err(error) => {

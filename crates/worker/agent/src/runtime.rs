@@ -122,6 +122,11 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::pending().await
     }
 
+    /// Returns the host paths of a task that have files on another file system than the root.
+    async fn mounted_directories(&self, _assignment: &TaskAssignment) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns a bound host directory of a task whose data is not at its path, as while its disk is not mounted.
     async fn missing_directory(&self, _assignment: &TaskAssignment) -> Option<String> {
         None
@@ -240,8 +245,9 @@ impl TaskAssignment {
     /// after a power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
     pub(crate) fn needs_manager(&self) -> bool {
         let is_missing_secrets = self.secrets.len() < self.spec.task.container.secrets.len();
-        self.log_index == 0
-            && (is_missing_secrets || self.spec.registry_auth.is_some() || !self.task.volumes.is_empty())
+        let is_bound =
+            self.task.volumes.iter().any(|volume| volume.id != Some(model::VolumeId::MOUNTED_DIRECTORY));
+        self.log_index == 0 && (is_missing_secrets || self.spec.registry_auth.is_some() || is_bound)
     }
 
     /// Returns the name of the task's container.

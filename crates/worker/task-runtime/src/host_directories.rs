@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use agent::TaskAssignment;
 use engine::Engine;
-use model::{MountReport, TaskVolume, is_host_directory};
+use model::{MountReport, TaskVolume, VolumeId, is_host_directory, is_system_path};
 
 use crate::container_id;
 use crate::mounts::{SCAN_PAUSE_FACTOR, SCAN_PAUSE_MAX, TARGETS_MAX};
@@ -20,8 +20,11 @@ pub async fn newly_written(
 ) -> Vec<TaskVolume> {
     let (container, mut written) = (container_id(assignment.task.id), Vec::new());
     for path in unwritten(assignment, last) {
-        // The files of a bound directory are the data of the replica, whoever has written them.
-        let id = match assignment.task.volumes.iter().any(|volume| volume.name == path) {
+        // The files of a database or a bound directory are the data of the replica, whoever has written them.
+        let is_bound = |it: &TaskVolume| it.name == path && it.id != Some(VolumeId::MOUNTED_DIRECTORY);
+        let mut mounts = assignment.spec.mounts().filter(|mount| mount.host_directory() == Some(path));
+        let has_database = mounts.any(|mount| last.is_some_and(|report| report.is_exclusive(&mount.target)));
+        let id = match has_database || assignment.task.volumes.iter().any(is_bound) {
             true => engine.filled_directory_id(path).await,
             false => engine.written_directory_id(&container, path).await,
         };
@@ -67,6 +70,18 @@ fn unwritten<'a>(assignment: &'a TaskAssignment, last: Option<&MountReport>) -> 
         }
     });
     paths.take(TARGETS_MAX).filter(|path| !is_job && !is_reported(path)).collect()
+}
+
+/// Returns the host paths of a task that have files on a file system that may be mounted late.
+pub async fn mounted(engine: &Engine, assignment: &TaskAssignment) -> Vec<String> {
+    let paths = assignment.spec.mounts().filter_map(model::Mount::host_directory);
+    let mut mounted = Vec::new();
+    for path in Vec::from_iter(paths.filter(|path| !is_system_path(path)).take(TARGETS_MAX)) {
+        if engine.is_mounted_with_files(path).await {
+            mounted.push(path.to_owned());
+        }
+    }
+    mounted
 }
 
 /// Returns a bound directory of a task whose data is not at its path.

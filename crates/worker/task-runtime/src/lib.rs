@@ -316,6 +316,10 @@ impl agent::Runtime for Runtime {
         host_directories::wait_until_written(&self.engine, task, last).await
     }
 
+    async fn mounted_directories(&self, assignment: &TaskAssignment) -> Vec<String> {
+        host_directories::mounted(&self.engine, assignment).await
+    }
+
     async fn missing_directory(&self, assignment: &TaskAssignment) -> Option<String> {
         host_directories::first_missing(&self.engine, assignment).await
     }

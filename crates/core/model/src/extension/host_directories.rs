@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::{Mode, Mount, MountKind, Risk, ServiceSpec};
+use crate::{Mode, Mount, MountKind, Risk, ServiceSpec, VolumeId};
 
 /// The absolute paths of host directories. Each is bound like a volume, with its path as the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -44,7 +44,8 @@ impl HostDirectories {
 }
 
 /// Host paths below these directories are interfaces of the system or its logs, and no data of an application.
-const SYSTEM_DIRECTORIES: [&str; 10] = [
+const SYSTEM_DIRECTORIES: &[&str] = &[
+    "/boot",
     "/dev",
     "/proc",
     "/sys",
@@ -53,6 +54,11 @@ const SYSTEM_DIRECTORIES: [&str; 10] = [
     "/var/log",
     "/var/lib/docker",
     "/tmp",
+    "/lib",
+    "/usr/lib",
+    "/usr/share",
+    "/usr/src",
+    "/etc/ssl",
     "/etc/localtime",
     "/etc/timezone",
 ];
@@ -81,6 +87,11 @@ impl Mount {
     pub fn writable_host_directory(&self) -> Option<&str> {
         self.host_directory().filter(|path| !self.read_only && !is_system_path(path))
     }
+}
+
+impl VolumeId {
+    /// Stands for any host directory but the empty mount point of a missing file system.
+    pub const MOUNTED_DIRECTORY: Self = Self::from_bits(1 << 127);
 }
 
 /// The name under which a backup holds a bound host path that is a single file.

@@ -15,7 +15,7 @@ messages! {
     Inheritance { hostname_id, anonymous_node }
     MountReport {
         exclusive, nested_databases, anonymous, written, local_databases, empty, populated, sqlite, has_unchanged_databases,
-        written_directories,
+        written_directories, mounted_directories,
     }
     NodeFailures { node, count, last_at }
     TaskAddress { network, address }

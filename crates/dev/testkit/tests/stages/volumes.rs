@@ -186,7 +186,6 @@ fn replica_that_has_written_to_a_host_directory_waits_for_its_node() {
         ("volume-bind=/data", "wrote=/data", "-"),
         ("bind=/data", "", "b"),
         ("bind=/data drover.volumes=per-node", "wrote=/data", "b"),
-        ("bind=/data drover.fencing.timeout=30s", "wrote=/data", "b"),
         ("bind=/var/log/app", "wrote=/var/log/app", "b"),
     ] {
         let state = format!("cluster | app {service} : 1→a running {task}");
@@ -208,16 +207,23 @@ fn successor_must_find_the_written_directory_which_no_backup_saves() {
 
 #[test]
 fn directory_without_a_binding_of_its_own_is_checked_too() {
-    for service in [
-        "global where=node.hostname==a bind=/srv/db : 0→a running exclusive=/srv/db wrote=/srv/db",
-        "bind=/srv/db drover.host_directories=/srv : 1→a running wrote=/srv/db",
+    let (own, any) = (Some(model::VolumeId::from_bits(1)), Some(model::VolumeId::MOUNTED_DIRECTORY));
+    for (service, slot, report, expected) in [
+        ("global", 0, "exclusive=/srv/db wrote=/srv/db", own),
+        ("global drover.volumes=per-node", 0, "exclusive=/srv/db wrote=/srv/db", None),
+        ("drover.host_directories=/srv", 1, "wrote=/srv/db", own),
+        ("", 1, "on-disk=/srv/db", any),
+        ("", 1, "", None),
     ] {
-        let failure = if service.starts_with("global") { "app.0 failed" } else { "app.1 failed" };
+        let state = format!(
+            "cluster | app {service} where=node.hostname==a bind=/srv/db : {slot}→a starting {report}"
+        );
 
-        let cluster = run(&format!("cluster | app {service}"), &[failure, "pass 10s"]);
+        let cluster =
+            run(&state, &[&format!("app.{slot} running"), &format!("app.{slot} failed"), "pass 10s"]);
 
-        let expected = model::TaskVolume { name: "/srv/db".into(), id: Some(model::VolumeId::from_bits(1)) };
-        assert!(live_tasks(&cluster)[0].volumes.contains(&expected), "{service}");
+        let checked = live_tasks(&cluster)[0].volumes.iter().find(|it| it.name == "/srv/db");
+        assert_eq!(checked.and_then(|it| it.id), expected, "{state}");
     }
 }
 
@@ -248,6 +254,11 @@ fn written_directory_binds_neither_several_replicas_nor_unrelated_services() {
     let several = "cluster | app x2 bind=/logs : 1→a running wrote=/logs, 2→a running wrote=/logs";
     let unrelated = "cluster | web bind=/logs : 1→a running wrote=/logs";
 
+    let fenced = "cluster | app bind=/logs drover.fencing.timeout=30s : 1→a running wrote=/logs";
+    let of_stack = "cluster | web stack=shop bind=/logs : 1→a running wrote=/logs | app x2 stack=shop bind=/logs : 1→a running, 2→b running";
+
+    assert!(run(fenced, &[]).view.volume_binding("/logs").is_none());
+    assert_eq!(nodes(of_stack, &["node a drain", "app.1 shutdown"]), "bb");
     assert!(run(several, &[]).view.volume_binding("/logs").is_none());
     assert_eq!(nodes(unrelated, &["service app bind=/logs"]), "b");
     assert_eq!(nodes(unrelated, &["remove web", "service app bind=/logs"]), "a");

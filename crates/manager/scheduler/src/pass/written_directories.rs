@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, Mount, NodeId, Service, Task, TaskTemplate, TaskVolume};
+use model::{FormatVersion, Mount, NodeId, Service, Task, TaskTemplate, TaskVolume, VolumeId};
 
 use super::Pass;
 use crate::group::TaskGroup;
@@ -52,7 +52,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Lets the node also check the directories without a binding of their own that the last task has used there: those of a
-    /// global database, and those inside a listed directory.
+    /// global database, those inside a listed directory, and any whose file system may be mounted late.
     pub(super) fn add_directories_of_predecessor(
         &self,
         spec: &TaskTemplate,
@@ -61,17 +61,25 @@ impl<'a> Pass<'a> {
         volumes: &mut Vec<TaskVolume>,
     ) {
         let paths = Vec::from_iter(spec.mounts().filter_map(Mount::host_directory));
-        if paths.is_empty() || self.view.format() < FormatVersion::V7 {
+        let is_per_node = || {
+            self.view.service(task.service).is_some_and(|it| it.spec.labels.extensions().has_volumes_per_node)
+        };
+        if paths.is_empty() || self.view.format() < FormatVersion::V7 || is_per_node() {
             return;
         }
         let of_slot =
             self.view.tasks_on_node(node).filter(|it| it.service == task.service && it.slot == task.slot);
-        let last = last_started(of_slot).filter(|last| last.has_exclusive_mount() || !volumes.is_empty());
-        let Some(last) = last else { return };
-        let reported = last.status.mounts.iter().flat_map(|report| &report.written_directories);
-        for directory in reported.chain(&last.volumes).filter(|it| paths.contains(&it.name.as_str())) {
+        let Some(last) = last_started(of_slot) else { return };
+        let Some(report) = &last.status.mounts else { return };
+        let mut used = Vec::new();
+        if last.has_exclusive_mount() || !volumes.is_empty() {
+            used.extend(report.written_directories.iter().chain(&last.volumes).cloned());
+        }
+        let id = Some(VolumeId::MOUNTED_DIRECTORY);
+        used.extend(report.mounted_directories.iter().map(|path| TaskVolume { name: path.clone(), id }));
+        for directory in used.into_iter().filter(|it| paths.contains(&it.name.as_str())) {
             if volumes.iter().all(|volume| volume.name != directory.name) {
-                volumes.push(directory.clone());
+                volumes.push(directory);
             }
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::{ErrorDetail, TaskVolume};
 
 use super::{ADMISSION_INTERVAL, Runner};
+use crate::runtime::TaskAssignment;
 
 impl Runner {
     /// Waits until the bound host directories have the data of the replica, or a user has given that up.
@@ -24,6 +25,14 @@ impl Runner {
         }
         if has_waited {
             self.report(self.status.state, "preparing", "");
+        }
+    }
+
+    /// Adds to the status what the mounts of a prepared container have.
+    pub(super) async fn examine_mounts(&mut self, assignment: &TaskAssignment) {
+        self.status.mounts = self.runtime.mount_report(assignment.task.id).await.map(Arc::new);
+        for path in self.runtime.mounted_directories(assignment).await {
+            Arc::make_mut(self.status.mounts.get_or_insert_default()).mounted_directories.push(path);
         }
     }
 
