@@ -83,8 +83,14 @@ impl Control {
         let mut result = VolumesRemoved::default();
         for (name, node) in volume_removal::stack_volumes(&view, stack) {
             let copy = format!("{name} on node {}", node_name(&view, node));
-            if let Some(services) = volume_removal::users_of(&self.view(), &name, node) {
+            if let Some(services) = volume_removal::users_of_copy(&self.view(), &name, node) {
                 result.warnings.push(format!("volume {copy} is kept, because it is used by {services}"));
+                continue;
+            }
+            if let Some((volume, _)) = model::parse_standby_name(&name)
+                && let Err(error) = safety::check_idle(&self.view(), volume)
+            {
+                result.errors.push(format!("{copy}: {error}"));
                 continue;
             }
             match self.remove_copy(nodes, &name, node, UsedVolume::Refuse).await {

@@ -58,6 +58,15 @@ pub fn users_of(view: &View, name: &str, node: NodeId) -> Option<String> {
     volume_users(view, node, std::iter::once(name)).get(name).cloned()
 }
 
+/// Returns the services for which the removal of a stack keeps a volume. A standby copy stays with its volume, on
+/// whichever node that is used.
+pub fn users_of_copy(view: &View, copy: &str, node: NodeId) -> Option<String> {
+    users_of(view, copy, node).or_else(|| {
+        let (name, _) = model::parse_standby_name(copy)?;
+        nodes_of(view, name).into_iter().chain([node]).find_map(|node| users_of(view, name, node))
+    })
+}
+
 /// Returns the nodes that report a volume or are bound to it, also removed ones.
 pub fn nodes_of(view: &View, name: &str) -> BTreeSet<NodeId> {
     let owners = || view.nodes().filter(|node| node.volume(name).is_some());
@@ -181,6 +190,18 @@ mod tests {
             ("node b | bound data a:x=db.1 | db volume=data", "data", Some("db")),
         ] {
             assert_eq!(users_of(&parse(cluster), name, id("a")).as_deref(), expected, "{cluster}");
+        }
+    }
+
+    #[test]
+    fn standby_copy_is_kept_while_its_volume_is_used_on_any_node() {
+        let former = model::standby_name("data", VolumeId::from_bits(id_bits("f")));
+        for (cluster, expected) in [
+            ("node a volume=data", None),
+            ("node a volume=data | db x0 volume=data", Some("db")),
+            ("node a | node b | bound data b:x=db.1 | db volume=data", Some("db")),
+        ] {
+            assert_eq!(users_of_copy(&parse(cluster), &former, id("a")).as_deref(), expected, "{cluster}");
         }
     }
 
