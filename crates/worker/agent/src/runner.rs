@@ -318,7 +318,10 @@ impl Runner {
             exit = runtime.wait(task) => exit,
             () = sleep_until(unhealthy_at) => return self.report_check(Some(CheckFailure::Unhealthy)),
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
-            error = self.volume_gate.wait_for_older_server(&*runtime, &assignment, reported.as_deref()) => Err(error),
+            error = self.volume_gate.wait_for_older_server(&*runtime, &assignment, reported.as_deref()) => {
+                let _stopped_again_below = self.kill_container().await;
+                Err(error)
+            }
             _changed = self.assignments.changed() => return,
             request = restart::next_request(&*runtime, task) => return self.handle_restart(request).await,
             failure = runtime.wait_for_check(task, self.status.check_failure) => {
@@ -421,6 +424,14 @@ impl Runner {
             let grace = &mut Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period;
             *grace = Some(grace.unwrap_or(ContainerSpec::STOP_GRACE_DEFAULT).saturating_sub(lease.overdue()));
         }
+        self.runtime.stop(&assignment).await
+    }
+
+    /// Kills the container. A second server that shuts down in order writes to the files of the first one.
+    async fn kill_container(&self) -> Result<Exit, Error> {
+        let mut assignment = self.assignments.borrow().clone();
+        self.runtime.mark_stopping(assignment.task.id);
+        Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period = Some(Duration::ZERO);
         self.runtime.stop(&assignment).await
     }
 
