@@ -88,7 +88,7 @@ pub struct ImageNeeds {
     pub old_revisions: BTreeSet<Digest>,
     /// The complete tags by which only old revisions name their images. They do not protect these.
     pub old_tags: BTreeSet<String>,
-    /// The [recorded](ImageStore::record_deployed_tags) tags that no service needs any more. They protect nothing.
+    /// The [recorded](ImageStore::record_deployed_tags) tags that others have superseded. They protect nothing.
     pub retired_tags: BTreeSet<String>,
 }
 

@@ -209,7 +209,8 @@ impl ImageGc {
             tags.map(|tag| tag.to_string()).collect()
         };
         let (needed_tags, needed) = (tags(&needed), ids(&needed));
-        let retired_tags = &self.images.record_deployed_tags(&needed_tags, &needed) - &needed_tags;
+        let deployed_tags = self.images.record_deployed_tags(&needed_tags, &needed);
+        let retired_tags = superseded_tags(&deployed_tags, &needed_tags);
         ImageNeeds { needed, old_revisions: ids(&old), old_tags: &tags(&old) - &needed_tags, retired_tags }
     }
 
@@ -289,6 +290,14 @@ impl ImageGc {
     }
 }
 
+/// Returns the deployed tags that services have left for another tag of the same repository. The tag of a removed
+/// service stays, since the service may be created again.
+fn superseded_tags(deployed: &BTreeSet<String>, needed: &BTreeSet<String>) -> BTreeSet<String> {
+    let repository = |tag: &str| tag.rsplit_once(':').map(|(repository, _)| repository.to_owned());
+    let repositories = BTreeSet::from_iter(needed.iter().map(|tag| repository(tag)));
+    deployed.difference(needed).filter(|tag| repositories.contains(&repository(tag))).cloned().collect()
+}
+
 /// Publishes the events of removed images and tags.
 pub fn publish_removed(events: &Events, removed: &[Removed]) {
     for each in removed {
@@ -302,4 +311,21 @@ pub fn publish_removed(events: &Events, removed: &[Removed]) {
 
 fn seconds_now() -> u64 {
     u64::try_from(clock::now().0 / 1_000_000_000).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tag_is_retired_only_by_another_of_its_repository() {
+        let tags = |text: &str| BTreeSet::from_iter(text.split_whitespace().map(str::to_owned));
+        for (deployed, needed, retired) in [
+            ("app:1 app:2", "app:2", "app:1"),
+            ("app:1 app:2", "web:1", ""),
+            ("localhost:5000/app:1", "localhost:5000/web:2", ""),
+        ] {
+            assert_eq!(superseded_tags(&tags(deployed), &tags(needed)), tags(retired), "{needed}");
+        }
+    }
 }
