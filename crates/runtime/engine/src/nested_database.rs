@@ -32,7 +32,7 @@ const READ_WRITE: u32 = 0o600;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenDatabase {
     /// Relative to the mount.
-    directory: PathBuf,
+    pub(crate) directory: PathBuf,
     /// Tells a second server from a client that works in the directory.
     process_name: Vec<u8>,
 }

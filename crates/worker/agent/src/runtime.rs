@@ -317,6 +317,8 @@ pub struct ServerEvidence {
     pub is_starting: bool,
     pub has_database_open: bool,
     pub has_same_database_open: bool,
+    /// Set if the two tasks are configured with different directories for their databases.
+    pub has_other_directory: bool,
     pub has_same_executable_and_target: bool,
 }
 

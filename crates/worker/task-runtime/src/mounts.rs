@@ -102,13 +102,23 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
                     is_starting: is_younger(other, DATABASE_OPENING_TIME),
                     has_database_open: open.is_some(),
                     has_same_database_open: open.is_some() && open == own.open_database.as_ref(),
+                    has_other_directory: open.zip(of_other).is_some_and(|(open, mount)| {
+                        let own_paths = engine.configured_paths(&container_id(task.id), &own.target);
+                        open.is_avoided_by(
+                            &own_paths,
+                            &engine.configured_paths(&container_id(id), &mount.target),
+                        )
+                    }),
                     has_same_executable_and_target: of_other.is_some_and(|it| it.target == own.target)
                         && engine.has_same_executable(&container_id(task.id), &container_id(id)),
                 };
                 (database_use(own, of_other, other, &all).await, evidence)
             }
         };
-        examined.insert(key, (database, evidence));
+        // Replicas that have a directory each are examined one by one.
+        if !evidence.has_other_directory {
+            examined.insert(key, (database, evidence));
+        }
         users.push(VolumeUser {
             task: id,
             container: other.container.clone(),

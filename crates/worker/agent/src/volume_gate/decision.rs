@@ -38,15 +38,16 @@ impl AssignedTask {
     /// Returns `true` if this task must not start beside the other one.
     fn excludes(&self, other: &Self, user: &VolumeUser) -> bool {
         let is_same_program = user.is_same_service || self.program == other.program;
-        let is_same_server = is_same_program
-            || user.evidence.has_same_executable_and_target
-            || other.second_servers.contains(&self.program);
+        let was_second_server = other.second_servers.contains(&self.program);
+        let is_same_server =
+            is_same_program || user.evidence.has_same_executable_and_target || was_second_server;
         // The spec of a database with a start script looks like that of an init container.
         let is_other_idle =
             other.is_init_container && !user.evidence.has_database_open && !user.evidence.is_starting;
         let may_serve_same_database = match user.database {
             DatabaseUse::None => false,
             DatabaseUse::Pending => is_same_program,
+            DatabaseUse::Nested if user.evidence.has_other_directory => was_second_server,
             DatabaseUse::Nested => is_same_server,
             DatabaseUse::Whole => is_same_server || !self.is_init_container && !is_other_idle,
         };
@@ -163,6 +164,7 @@ mod tests {
                     is_starting: words.contains("starting"),
                     has_database_open: words.contains("open"),
                     has_same_database_open: words.contains("both"),
+                    has_other_directory: words.contains("elsewhere"),
                     has_same_executable_and_target: words.contains("executable"),
                 },
                 is_older: !words.contains("younger"),
@@ -204,6 +206,9 @@ mod tests {
         for (own, others, expected) in [
             ("nested", "replica", "second server"),
             ("nested", "renamed", "second server"),
+            ("nested", "replica elsewhere, executable elsewhere", "starts"),
+            ("nested", "replica elsewhere, replica", "second server"),
+            ("exclusive", "replica elsewhere", "second server"),
             ("nested", "removed", "waits"),
             ("nested web", "server", "starts"),
             ("nested web", "renamed executable", "second server"),
@@ -222,6 +227,7 @@ mod tests {
         for (own, other, stops) in [
             ("nested", "replica open both", true),
             ("nested web", "open both", true),
+            ("nested", "open both elsewhere", true),
             ("exclusive init web", "open both", true),
             ("nested", "replica open both younger", false),
             ("nested", "replica open both stopping", false),
