@@ -8,7 +8,7 @@ use engine_json::{NodePaths, PathKind, PathStorage, ProjectMount};
 use model::FormatVersion;
 use store::View;
 
-use super::facts::{is_single, lacks, status};
+use super::facts::{is_single, lacks, mounts_of, status};
 use crate::services::ServiceChange;
 
 /// Returns the id of the node for each such path. Each mount comes with the nodes that its service may run on.
@@ -17,12 +17,16 @@ pub(super) fn first_bindings<'a>(
     mounts: impl Iterator<Item = (&'a ProjectMount, &'a Vec<NodePaths>)>,
     changes: &[ServiceChange<'_>],
 ) -> BTreeMap<String, String> {
+    let written = mounts.filter(|(mount, _)| !mount.is_read_only);
+    let found = Vec::from_iter(written.map(|(mount, nodes)| (mount, only_owner(&mount.source, nodes))));
     let mut owners: BTreeMap<&str, BTreeSet<Option<&String>>> = BTreeMap::new();
-    for (mount, nodes) in mounts.filter(|(mount, _)| !mount.is_read_only) {
+    for &(mount, owner) in &found {
         let Some(path) = mount.source.to_str().map(|path| path.trim_end_matches('/')) else { continue };
         let change = changes.iter().find(|change| change.spec.name == mount.service);
-        let owner =
-            only_owner(&mount.source, nodes).filter(|id| change.is_some_and(|it| can_bind(view, it, id)));
+        // A replica could never start if its directories were bound to different nodes.
+        let of_service = found.iter().filter(|(other, _)| other.service == mount.service);
+        let is_unanimous = of_service.filter_map(|(_, other)| *other).all(|other| Some(other) == owner);
+        let owner = owner.filter(|id| is_unanimous && change.is_some_and(|it| can_bind(view, it, id)));
         owners.entry(path).or_default().insert(owner);
     }
     owners.retain(|path, nodes| {
@@ -39,14 +43,16 @@ pub(super) fn first_bindings<'a>(
         .collect()
 }
 
-/// Returns `true` for a single replica that may be bound, and does not run on another node.
+/// Returns `true` for a single replica that may be bound, and neither runs on another node nor has data there.
 fn can_bind(view: &View, change: &ServiceChange<'_>, node_id: &str) -> bool {
     let tasks = view
         .service_by_name(&change.spec.name)
         .into_iter()
         .flat_map(|service| view.tasks_of_service(service.id));
-    let mut nodes =
+    let nodes =
         tasks.filter(|task| task.running_since.is_some() && task.is_live()).filter_map(|task| task.node);
+    let bindings = mounts_of(&change.spec).filter_map(|mount| view.volume_binding(&mount.source));
+    let mut nodes = nodes.chain(bindings.flat_map(|binding| binding.copies.keys().copied()));
     is_single(&change.spec)
         && !change.spec.labels.contains_key(label::FENCING_TIMEOUT.name)
         && nodes.all(|node| node.to_string() == node_id)
