@@ -22,7 +22,7 @@ impl View {
 
     /// Returns `true` if a service needs the files that a replica has written to a host directory: it is that service, one of
     /// its stack, or the successor of a removed one. Other services use the path for files of their own, and so do several
-    /// replicas that run on other nodes already.
+    /// replicas that have mounted it on other nodes already.
     fn shares_written_directory(&self, spec: &ServiceSpec, path: &str) -> bool {
         let binding =
             self.volume_binding(path).filter(|it| it.is_written && self.may_bind_written_directory(spec));
@@ -31,8 +31,13 @@ impl View {
         if names().any(|name| *name == spec.name) {
             return true;
         }
+        let has_mounted = |task: &Task| {
+            let template = self.template(task.template_id());
+            template.is_some_and(|it| it.mounts().any(|mount| mount.host_directory() == Some(path)))
+        };
         let is_spread = |service: &Arc<Service>| {
-            let mut nodes = self.tasks_of_service(service.id).filter_map(|task| task.node);
+            let mut nodes =
+                self.tasks_of_service(service.id).filter(|it| has_mounted(it)).filter_map(|task| task.node);
             spec.replicas() > Some(1) && nodes.any(|node| !binding.copies.contains_key(&node))
         };
         let is_of_stack = |user: &Arc<Service>| spec.stack().is_some() && user.spec.stack() == spec.stack();

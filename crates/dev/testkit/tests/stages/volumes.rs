@@ -186,6 +186,8 @@ fn replica_that_has_written_to_a_host_directory_waits_for_its_node() {
         ("volume-bind=/data", "wrote=/data", "-"),
         ("bind=/data", "", "b"),
         ("bind=/data drover.volumes=per-node", "wrote=/data", "b"),
+        ("bind=/usr/share/nginx/html", "wrote=/usr/share/nginx/html", "-"),
+        ("bind=/lib/modules", "wrote=/lib/modules", "b"),
         ("bind=/var/log/app", "wrote=/var/log/app", "b"),
     ] {
         let state = format!("cluster | app {service} : 1→a running {task}");
@@ -237,6 +239,14 @@ fn services_of_a_stack_start_together_on_a_host_directory_before_it_is_written()
     let new = run("cluster | web stack=shop bind=/up | app stack=shop bind=/up", &[]);
     let web = new.view.tasks_of_service(new.view.service_by_name("web").unwrap().id).next().unwrap();
     assert_eq!(live_tasks(&new)[0].node, web.node);
+}
+
+#[test]
+fn replicas_that_get_the_written_directory_of_their_stack_move_to_its_node() {
+    let state = "cluster | web stack=shop bind=/up : 1→a running wrote=/up | app x2 stack=shop : 1→a running, 2→b running";
+    let cluster = run(state, &["service app x2 v2 stack=shop bind=/up"]);
+
+    assert!(cluster.view.is_bound_to_directory(&cluster.view.service_by_name("app").unwrap().spec, "/up"));
 }
 
 #[test]
