@@ -45,3 +45,33 @@ fn replica_stays_with_its_written_directory_and_waits_for_its_disk() {
     service.wait_until_running(1);
     assert_eq!(lab.docker("m1", "exec web.1 ls /uploads").success().trim(), "");
 }
+
+#[test]
+fn new_service_waits_for_a_disk_that_a_removed_one_has_used() {
+    let private = tempfile::tempdir_in("/var/tmp").unwrap();
+    let parent = private.path().to_str().unwrap();
+    let lab = &Lab::start_with("late-disk", 1, 0, &["--private-dir", parent]);
+    Client { lab, host: "m1", program: "drover" }.load("busybox");
+    let (disk, path) = (format!("{parent}/disk"), format!("{parent}/media"));
+    let mount_disk = || lab.sh("m1", &format!("mount -o loop {disk} {path}")).success();
+    lab.sh("m1", &format!("mkdir {path} && truncate -s 8M {disk} && mkfs.ext4 -q {disk}")).success();
+    mount_disk();
+    lab.sh("m1", &format!("touch {path}/film")).success();
+    let create = format!(
+        "service create --detach --name web --label drover.volumes=per-node --stop-signal KILL \
+         --mount type=bind,source={path},target=/media,readonly busybox sleep 1000"
+    );
+    let wait_for_film = || {
+        eventually("the replica has the file", || lab.docker("m1", "exec web.1 ls /media/film").into_result())
+    };
+    lab.docker("m1", &create).success();
+    wait_for_film();
+    lab.docker("m1", "service rm web").success();
+    lab.sh("m1", &format!("umount --lazy {path}")).success();
+
+    lab.docker("m1", &create).success();
+
+    eventually_prints(&["lacks the data"], || lab.drover("m1", "service why web"));
+    mount_disk();
+    wait_for_film();
+}

@@ -32,7 +32,7 @@ pub enum ErrorDetail {
         /// Whether the image is known to have a file at the target of the mount.
         is_target_file: bool,
     },
-    /// The bound host directory at this path is not the one with the data of the replica.
+    /// The host directory at this path is not the one with the data of the replica.
     MissingDirectoryData {
         path: String,
     },

@@ -213,8 +213,8 @@ pub struct MountReport {
     pub has_unchanged_databases: bool,
     /// The host directories on a disk of the node in which the task has written files, by their paths and with their ids.
     pub written_directories: Vec<TaskVolume>,
-    /// The host paths, also read-only ones, that had files on another file system than the root when the task was prepared.
-    pub mounted_directories: Vec<String>,
+    /// The host directories that have files, also read-only ones, by their paths.
+    pub filled_directories: Vec<String>,
 }
 
 impl MountReport {

@@ -224,7 +224,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                     model::MountReport {
                         exclusive: vec!["/db".into()],
                         nested_databases: vec!["/db".into()],
-                        mounted_directories: vec!["/mnt".into()],
+                        filled_directories: vec!["/mnt".into()],
                         anonymous: vec!["/tmp".into()],
                         written: vec!["/files".into()],
                         populated: vec!["/modules".into()],
@@ -286,7 +286,13 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                     .collect(),
                 is_job: run.is_some(),
                 inheritance: node.map(|node| {
-                    model::Inheritance { hostname_id: Some(id), anonymous_node: Some(node) }.into()
+                    model::Inheritance {
+                        hostname_id: Some(id),
+                        preferred_node: Some(node),
+                        filled_directories: vec!["/srv".into()],
+                        node_with_files: Some(node),
+                    }
+                    .into()
                 }),
                 stop_request: running_since.map(|time| model::StopRequest {
                     cause: model::StopCause::Cluster,

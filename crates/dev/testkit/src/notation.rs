@@ -471,17 +471,19 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             let platform = Platform { architecture: architecture.into(), os: os.into() };
             task.placement.get_or_insert_default().platforms.push(platform);
         }
-        kind @ ("volume" | "volume-ro" | "bind" | "image-mount") => task.container.mounts.push(Mount {
-            kind: match kind {
-                "volume" | "volume-ro" => MountKind::Volume(VolumeOptions::default()),
-                "bind" => MountKind::Bind(BindOptions::default()),
-                _ => MountKind::Image { subpath: String::new() },
-            },
-            source: value.into(),
-            target: format!("/{value}"),
-            read_only: kind == "volume-ro",
-            consistency: String::new(),
-        }),
+        kind @ ("volume" | "volume-ro" | "bind" | "bind-ro" | "image-mount") => {
+            task.container.mounts.push(Mount {
+                kind: match kind {
+                    "volume" | "volume-ro" => MountKind::Volume(VolumeOptions::default()),
+                    "bind" | "bind-ro" => MountKind::Bind(BindOptions::default()),
+                    _ => MountKind::Image { subpath: String::new() },
+                },
+                source: value.into(),
+                target: format!("/{value}"),
+                read_only: kind.ends_with("-ro"),
+                consistency: String::new(),
+            })
+        }
         "volume-bind" => task.container.mounts.push(volume::bind_volume(value)),
         "project" => task.container.mounts.push(project_mount(value)),
         "image" => task.container.image = value.into(),

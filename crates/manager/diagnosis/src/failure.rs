@@ -58,6 +58,9 @@ impl<'a> Failure<'a> {
             }
             (EndCause::NotExecutable, _) => "its program cannot be executed".to_owned(),
             (EndCause::UnknownUser, _) => "its user or group does not exist in the image".to_owned(),
+            (EndCause::MissingBindSource, _) if self.lacks_files() => {
+                "the source of a bind mount is empty, and had files on another node".to_owned()
+            }
             (EndCause::MissingBindSource, _) => "the source of a bind mount does not exist".to_owned(),
             (EndCause::HostPortInUse, _) => "a port that it publishes with mode=host is taken".to_owned(),
             (EndCause::User, _) => format!(
@@ -95,6 +98,10 @@ impl<'a> Failure<'a> {
         of_detail
             .or_else(|| self.end_advice().map(str::to_owned))
             .unwrap_or_else(|| advice(self.cause, self.replicas.name(), &node))
+    }
+
+    fn lacks_files(&self) -> bool {
+        matches!(self.task.status.err.detail(), Some(ErrorDetail::MissingDirectoryData { .. }))
     }
 
     /// Returns the step that follows from the way in which the program has ended.
@@ -286,7 +293,9 @@ pub(crate) fn detail_advice(detail: &ErrorDetail, node: &str) -> Option<String> 
         ErrorDetail::LogCollectorUnreachable => {
             format!("start the collector and let {node} reach it, or correct its address with --log-opt")
         }
-        ErrorDetail::MissingDirectoryData { path } => format!("mount the disk that has {path}"),
+        ErrorDetail::MissingDirectoryData { path } => {
+            format!("put the files of {} on {node}", path.escape_debug())
+        }
         ErrorDetail::SubnetExhausted { network } => format!(
             "scale down a service on {network}, or replace the network: create an overlay with a larger --subnet and the \
              same options, give it to all these services with --network-add, then use --network-rm {network}"

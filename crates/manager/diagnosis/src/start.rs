@@ -115,7 +115,7 @@ fn missing_directory(task: &Task) -> Option<&str> {
     Some(path)
 }
 
-/// Returns the problem of tasks that wait because their node does not find the data of a bound host directory.
+/// Returns the problem of tasks that wait because their node does not find the data of a host directory.
 fn without_directory(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     let tasks: Vec<&Task> = replicas.live().filter(|task| missing_directory(task).is_some()).collect();
     let first = tasks.first()?;

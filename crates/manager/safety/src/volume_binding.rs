@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use model::{BoundCopy, CopyState, ErrorDetail, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent};
+use model::{
+    BoundCopy, CopyState, ErrorDetail, Node, NodeId, NodeState, Task, TaskVolume, VolumeBinding,
+    VolumeContent,
+};
 use store::{Change, View};
 
 use crate::Error;
@@ -78,7 +81,9 @@ fn accept_directory(
     let mut changes = Vec::new();
     for task in waiting_tasks(view, path, node) {
         let mut task = Task::clone(task);
-        task.volumes.iter_mut().filter(|volume| volume.name == path).for_each(|volume| volume.id = None);
+        // A node does not check a directory that the task lists without an id.
+        let others = task.volumes.iter().filter(|volume| volume.name != path).cloned();
+        task.volumes = others.chain([TaskVolume { name: path.to_owned(), id: None }]).collect();
         changes.push(Change::Put(task.into()));
     }
     if let Some(binding) = view.volume_binding(path).filter(|it| it.copies.contains_key(&node.id)) {

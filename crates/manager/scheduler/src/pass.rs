@@ -1,6 +1,6 @@
 //! One pass over the pending tasks.
 
-mod anonymous_volumes;
+mod preferred_node;
 mod written_directories;
 
 use std::cell::OnceCell;
@@ -238,7 +238,7 @@ impl<'a> Pass<'a> {
     }
 
     fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
-        let mut tasks = self.follow_anonymous_volumes(&group, spec, tasks);
+        let mut tasks = self.assign_to_preferred_nodes(&group, spec, tasks);
         self.follow_other_services(&group, spec, &mut tasks);
         let (mut preassigned, tasks): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| task.node.is_some());

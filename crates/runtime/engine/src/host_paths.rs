@@ -61,10 +61,33 @@ impl Engine {
         run_blocking(move || volume::host_directory::id_if_filled(&path)).await
     }
 
-    /// Returns `true` if a host path has files on another file system than the root.
-    pub async fn is_mounted_with_files(&self, path: &str) -> bool {
+    /// Returns `true` if a host path is a directory with files that outlast a reboot.
+    pub async fn is_filled_directory(&self, path: &str) -> bool {
         let path = self.docker_directory().source(Path::new(path));
-        run_blocking(move || volume::host_directory::is_mounted_with_files(&path)).await
+        run_blocking(move || volume::host_directory::is_filled(&path)).await
+    }
+
+    /// Returns `true` if a container would find no files in a directory on a disk of this host.
+    pub async fn would_be_empty(&self, path: &str, creates_path: bool) -> bool {
+        let path = self.docker_directory().source(Path::new(path));
+        run_blocking(move || {
+            creates_path && !path.exists() || volume::host_directory::is_empty_and_local(&path)
+        })
+        .await
+    }
+
+    /// Records whether a host path that a task uses is on a separate file system.
+    pub async fn record_file_system(&self, path: &str, is_accepted: bool) {
+        let (volumes, path) = (self.volumes().clone(), self.docker_directory().source(Path::new(path)));
+        if let Err(error) = run_blocking(move || volumes.record_file_system(&path, is_accepted)).await {
+            tracing::warn!(%error, "failed to record the file system of a host path");
+        }
+    }
+
+    /// Returns `true` if the recorded file system of a host path is not mounted, and a container would get an empty directory.
+    pub async fn awaits_file_system(&self, path: &str, creates_path: bool) -> bool {
+        let (volumes, path) = (self.volumes().clone(), self.docker_directory().source(Path::new(path)));
+        run_blocking(move || (creates_path || path.exists()) && volumes.awaits_file_system(&path)).await
     }
 
     /// Returns `true` if a host directory has the data of the one with this id.

@@ -38,17 +38,23 @@ pub fn id_if_filled(path: &Path) -> Option<VolumeId> {
     id(path).filter(|_| is_on_network_storage(path).is_ok_and(|is_shared| !is_shared) && has_files(path))
 }
 
-/// Returns `true` if a path has files on another file system than the root, which may be mounted late after a reboot.
-pub fn is_mounted_with_files(path: &Path) -> bool {
-    id(path).is_some_and(is_separate) && has_files(path)
+/// Returns `true` for a directory with files that outlast a reboot.
+pub fn is_filled(path: &Path) -> bool {
+    path.is_dir() && !is_in_memory(path) && has_files(path)
+}
+
+/// Returns `true` for a directory without files. One on a shared file system does not count: it is empty for all hosts.
+pub fn is_empty_and_local(path: &Path) -> bool {
+    path.is_dir() && is_on_network_storage(path).is_ok_and(|is_shared| !is_shared) && !has_files(path)
+}
+
+/// Returns `true` if a path is on another file system than the root, which may be mounted late after a reboot.
+pub(crate) fn is_on_separate_file_system(path: &Path) -> bool {
+    id(path).is_some_and(is_separate)
 }
 
 /// Returns `true` if a path is the directory with this id, or a plausible copy of it.
 pub fn has_data_of(path: &Path, bound: VolumeId) -> bool {
-    if bound == VolumeId::MOUNTED_DIRECTORY {
-        // A missing path rejects the task, whose successor may find the files on another node.
-        return id(path).is_none_or(is_separate) || has_files(path);
-    }
     // Nobody expects the files of a tmpfs after a reboot.
     id(path).is_some_and(|found| is_same_data(bound, found, || is_in_memory(path) || has_files(path)))
 }
@@ -57,11 +63,11 @@ fn is_separate(id: VolumeId) -> bool {
     id.bits() & SEPARATE_FILE_SYSTEM != 0
 }
 
-fn has_files(path: &Path) -> bool {
+pub(crate) fn has_files(path: &Path) -> bool {
     may_have_file(path, |_| true)
 }
 
-fn is_in_memory(path: &Path) -> bool {
+pub(crate) fn is_in_memory(path: &Path) -> bool {
     statfs(path).is_ok_and(|status| status.filesystem_type() == TMPFS_MAGIC)
 }
 
@@ -119,9 +125,8 @@ mod tests {
         fs::write(before.path().join("segment"), "video").unwrap();
 
         assert_eq!(id_if_written(before.path(), SystemTime::UNIX_EPOCH), None);
-        assert!(is_mounted_with_files(before.path()) && !is_mounted_with_files(after.path()));
+        assert!(!is_filled(before.path()));
         assert!(has_data_of(after.path(), id_if_filled(before.path()).unwrap()));
-        assert!(has_data_of(after.path(), VolumeId::MOUNTED_DIRECTORY));
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod identity;
 mod image_files;
 mod import;
 mod inventory;
+mod late_mounts;
 mod name;
 mod network_storage;
 mod options;

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use crate::disk::{self, Disk, NewVolume};
 use crate::inventory::{Inventory, Priority};
+use crate::late_mounts::MountedPaths;
 use crate::tombstones::Tombstones;
 use crate::transfer::Transfers;
 use crate::usage::{Access, ResolveDevice};
@@ -26,6 +27,7 @@ pub struct Volumes {
     /// Apart from the state, whose lock waits for the disk.
     pub(crate) unredirected: Arc<Mutex<BTreeSet<String>>>,
     pub(crate) transfers: Arc<Mutex<Transfers>>,
+    pub(crate) mounted_paths: Arc<MountedPaths>,
 }
 
 /// What is known about the volumes, under one lock.
@@ -124,6 +126,7 @@ impl Volumes {
             device_redirect: Arc::default(),
             unredirected: Arc::default(),
             transfers: Arc::default(),
+            mounted_paths: Arc::new(MountedPaths::read(root)),
         };
         for error in trash.iter().filter_map(|dir| volumes.empty_trash(dir).err()) {
             tracing::warn!(%error, "failed to remove a temporary volume directory");

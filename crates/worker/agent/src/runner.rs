@@ -331,8 +331,8 @@ impl Runner {
                 self.status.mounts = mounts.map(Arc::new);
                 return self.send_status();
             }
-            written = runtime.wait_for_written_directories(&assignment, reported.as_deref()) => {
-                self.add_written_directories(written);
+            contents = runtime.wait_for_host_directories(&assignment, reported.as_deref()) => {
+                self.record_directories(contents);
                 return self.send_status();
             }
             listeners = wait_for_listener(&*runtime, &assignment, self.status.listeners.clone()) => {

@@ -104,30 +104,25 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::pending().await
     }
 
-    /// Returns the host directories in which a task has written files, and which its last report lacks.
-    async fn newly_written_directories(
+    /// Returns what the host directories of a task contain, as far as that differs from its last report.
+    async fn examine_host_directories(
         &self,
         _assignment: &TaskAssignment,
         _last: Option<&MountReport>,
-    ) -> Vec<model::TaskVolume> {
+    ) -> Vec<DirectoryContents> {
         Vec::new()
     }
 
-    /// Waits until there are such directories.
-    async fn wait_for_written_directories(
+    /// Waits until there is such a difference.
+    async fn wait_for_host_directories(
         &self,
         _assignment: &TaskAssignment,
         _last: Option<&MountReport>,
-    ) -> Vec<model::TaskVolume> {
+    ) -> Vec<DirectoryContents> {
         std::future::pending().await
     }
 
-    /// Returns the host paths of a task that have files on another file system than the root.
-    async fn mounted_directories(&self, _assignment: &TaskAssignment) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns a bound host directory of a task whose data is not at its path, as while its disk is not mounted.
+    /// Returns a host directory of a task whose data is not at its path, as while its disk is not mounted.
     async fn missing_directory(&self, _assignment: &TaskAssignment) -> Option<String> {
         None
     }
@@ -227,6 +222,15 @@ pub trait Runtime: Send + Sync + 'static {
     }
 }
 
+/// What a task has in the host directory at a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DirectoryContents {
+    Empty(String),
+    Filled(String),
+    /// Files that the task has written.
+    Written(model::TaskVolume),
+}
+
 /// A task assigned to this node, with all objects needed to run it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TaskAssignment {
@@ -245,8 +249,7 @@ impl TaskAssignment {
     /// after a power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
     pub(crate) fn needs_manager(&self) -> bool {
         let is_missing_secrets = self.secrets.len() < self.spec.task.container.secrets.len();
-        let is_bound =
-            self.task.volumes.iter().any(|volume| volume.id != Some(model::VolumeId::MOUNTED_DIRECTORY));
+        let is_bound = !self.task.volumes.is_empty();
         self.log_index == 0 && (is_missing_secrets || self.spec.registry_auth.is_some() || is_bound)
     }
 

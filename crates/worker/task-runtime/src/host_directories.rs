@@ -1,19 +1,47 @@
-//! The host directories that a task has written to, and those that it must find.
+//! The host directories in which a task has files, and those that it must find.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use agent::TaskAssignment;
+use agent::{DirectoryContents, RuntimeError, TaskAssignment};
 use engine::Engine;
-use model::{MountReport, TaskVolume, VolumeId, is_host_directory, is_system_path};
+use model::{EndCause, ErrorDetail, Mount, MountKind, MountReport, TaskVolume, is_host_directory};
 
 use crate::container_id;
 use crate::mounts::{SCAN_PAUSE_FACTOR, SCAN_PAUSE_MAX, TARGETS_MAX};
 
 /// The shortest pause between two searches. Until the first file is reported, the replica may leave its node.
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(500);
+/// The pause while no written file can bind the replica.
+const FILLED_SCAN_PAUSE: Duration = Duration::from_secs(10);
+
+/// Returns what differs from the last report, and lets the node record which of the paths are on separate file systems.
+pub async fn examine(
+    engine: &Engine,
+    assignment: &TaskAssignment,
+    last: Option<&MountReport>,
+) -> Vec<DirectoryContents> {
+    let written = newly_written(engine, assignment, last).await;
+    let mut changes = Vec::from_iter(written.into_iter().map(DirectoryContents::Written));
+    for path in data_paths(assignment) {
+        let is_accepted = assignment.task.volumes.iter().any(|it| it.name == path && it.id.is_none());
+        engine.record_file_system(path, is_accepted).await;
+        let was_filled = last.is_some_and(|report| report.filled_directories.iter().any(|it| it == path));
+        match (was_filled, engine.is_filled_directory(path).await) {
+            (false, true) => changes.push(DirectoryContents::Filled(path.to_owned())),
+            (true, false) => changes.push(DirectoryContents::Empty(path.to_owned())),
+            (false, false) | (true, true) => {}
+        }
+    }
+    changes
+}
+
+fn data_paths(assignment: &TaskAssignment) -> BTreeSet<&str> {
+    assignment.spec.mounts().filter_map(Mount::data_directory).take(TARGETS_MAX).collect()
+}
 
 /// Returns the directories with written files that the last report lacks.
-pub async fn newly_written(
+async fn newly_written(
     engine: &Engine,
     assignment: &TaskAssignment,
     last: Option<&MountReport>,
@@ -21,7 +49,7 @@ pub async fn newly_written(
     let (container, mut written) = (container_id(assignment.task.id), Vec::new());
     for path in unwritten(assignment, last) {
         // The files of a database or a bound directory are the data of the replica, whoever has written them.
-        let is_bound = |it: &TaskVolume| it.name == path && it.id != Some(VolumeId::MOUNTED_DIRECTORY);
+        let is_bound = |it: &TaskVolume| it.name == path;
         let mut mounts = assignment.spec.mounts().filter(|mount| mount.host_directory() == Some(path));
         let has_database = mounts.any(|mount| last.is_some_and(|report| report.is_exclusive(&mount.target)));
         let id = match has_database || assignment.task.volumes.iter().any(is_bound) {
@@ -35,23 +63,24 @@ pub async fn newly_written(
     written
 }
 
-/// Waits until there are such directories; forever if there can be none.
-pub async fn wait_until_written(
+/// Waits until something differs from the last report; forever if nothing can.
+pub async fn wait_for_change(
     engine: &Engine,
     assignment: &TaskAssignment,
     last: Option<&MountReport>,
-) -> Vec<TaskVolume> {
-    if unwritten(assignment, last).is_empty() {
+) -> Vec<DirectoryContents> {
+    let may_bind = !unwritten(assignment, last).is_empty();
+    if !may_bind && data_paths(assignment).is_empty() {
         return std::future::pending().await;
     }
+    let pause_min = if may_bind { SCAN_PAUSE_MIN } else { FILLED_SCAN_PAUSE };
     loop {
         let started = Instant::now();
-        let written = newly_written(engine, assignment, last).await;
-        if !written.is_empty() {
-            return written;
+        let changes = examine(engine, assignment, last).await;
+        if !changes.is_empty() {
+            return changes;
         }
-        tokio::time::sleep((started.elapsed() * SCAN_PAUSE_FACTOR).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX))
-            .await;
+        tokio::time::sleep((started.elapsed() * SCAN_PAUSE_FACTOR).min(SCAN_PAUSE_MAX).max(pause_min)).await;
     }
 }
 
@@ -72,26 +101,41 @@ fn unwritten<'a>(assignment: &'a TaskAssignment, last: Option<&MountReport>) -> 
     paths.take(TARGETS_MAX).filter(|path| !is_job && !is_reported(path)).collect()
 }
 
-/// Returns the host paths of a task that have files on a file system that may be mounted late.
-pub async fn mounted(engine: &Engine, assignment: &TaskAssignment) -> Vec<String> {
-    let paths = assignment.spec.mounts().filter_map(model::Mount::host_directory);
-    let mut mounted = Vec::new();
-    for path in Vec::from_iter(paths.filter(|path| !is_system_path(path)).take(TARGETS_MAX)) {
-        if engine.is_mounted_with_files(path).await {
-            mounted.push(path.to_owned());
-        }
-    }
-    mounted
-}
-
-/// Returns a bound directory of a task whose data is not at its path.
+/// Returns a directory for whose data a task has to wait: a bound one that is not at its path, or any other whose file
+/// system is not mounted.
 pub async fn first_missing(engine: &Engine, assignment: &TaskAssignment) -> Option<String> {
-    for TaskVolume { name, id } in assignment.task.volumes.iter().filter(|it| is_host_directory(&it.name)) {
+    let volumes = &assignment.task.volumes;
+    for TaskVolume { name, id } in volumes.iter().filter(|it| is_host_directory(&it.name)) {
         if let Some(id) = id
             && !engine.has_directory(name, *id).await
         {
             return Some(name.clone());
         }
     }
+    for path in data_paths(assignment).into_iter().filter(|path| volumes.iter().all(|it| it.name != *path)) {
+        if engine.awaits_file_system(path, creates_path(assignment, path)).await {
+            return Some(path.to_owned());
+        }
+    }
     None
+}
+
+/// Rejects a task on a node whose directory is empty, as on one that lacks the path. Its successor tries another node.
+pub async fn check_required(engine: &Engine, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
+    for path in assignment.task.required_directories() {
+        if engine.would_be_empty(path, creates_path(assignment, path)).await {
+            let message =
+                format!("bind source path is empty: {path}; the replica had files there on another node");
+            let detail = ErrorDetail::MissingDirectoryData { path: path.to_owned() };
+            return Err(
+                RuntimeError::with_cause(EndCause::MissingBindSource, message).with_detail(Some(detail))
+            );
+        }
+    }
+    Ok(())
+}
+
+fn creates_path(assignment: &TaskAssignment, path: &str) -> bool {
+    let mut mounts = assignment.spec.mounts().filter(|mount| mount.host_directory() == Some(path));
+    mounts.any(|mount| matches!(&mount.kind, MountKind::Bind(options) if options.create_mountpoint))
 }

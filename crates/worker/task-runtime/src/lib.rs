@@ -113,6 +113,7 @@ impl agent::Runtime for Runtime {
         let bound =
             self.engine.volume_service().check_bound_volumes(container_spec::volume_ids(&assignment)).await;
         bound.map_err(|error| runtime_error(&error))?;
+        host_directories::check_required(&self.engine, &assignment).await?;
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, &assignment.spec.credentials_for(&container.image)).await?;
         self.image_gc.record_service(&assignment.spec.source_service().to_string(), image.id).await;
@@ -300,24 +301,20 @@ impl agent::Runtime for Runtime {
         mounts::wait_for_change(&self.engine, id, last.as_deref()).await
     }
 
-    async fn newly_written_directories(
+    async fn examine_host_directories(
         &self,
         task: &TaskAssignment,
         last: Option<&MountReport>,
-    ) -> Vec<model::TaskVolume> {
-        host_directories::newly_written(&self.engine, task, last).await
+    ) -> Vec<agent::DirectoryContents> {
+        host_directories::examine(&self.engine, task, last).await
     }
 
-    async fn wait_for_written_directories(
+    async fn wait_for_host_directories(
         &self,
         task: &TaskAssignment,
         last: Option<&MountReport>,
-    ) -> Vec<model::TaskVolume> {
-        host_directories::wait_until_written(&self.engine, task, last).await
-    }
-
-    async fn mounted_directories(&self, assignment: &TaskAssignment) -> Vec<String> {
-        host_directories::mounted(&self.engine, assignment).await
+    ) -> Vec<agent::DirectoryContents> {
+        host_directories::wait_for_change(&self.engine, task, last).await
     }
 
     async fn missing_directory(&self, assignment: &TaskAssignment) -> Option<String> {

@@ -38,7 +38,7 @@ pub fn report(mounts: &[DataMount], written: &[String], last: Option<&MountRepor
         populated: targets(&|mount| mount.is_populated && written.contains(&mount.target)),
         sqlite: targets(&|mount| !mount.sqlite_files.is_empty()),
         has_unchanged_databases: false,
-        mounted_directories: last.map(|last| last.mounted_directories.clone()).unwrap_or_default(),
+        filled_directories: last.map(|last| last.filled_directories.clone()).unwrap_or_default(),
         written_directories: last.map(|last| last.written_directories.clone()).unwrap_or_default(),
     };
     (report != MountReport::default()).then_some(report)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::{Mode, Mount, MountKind, Risk, ServiceSpec, VolumeId};
+use crate::{Mode, Mount, MountKind, Risk, ServiceSpec};
 
 /// The absolute paths of host directories. Each is bound like a volume, with its path as the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -82,15 +82,16 @@ impl Mount {
         (is_host_directory(path) && !path.contains("{{")).then_some(path)
     }
 
+    /// Returns that path if it may have data of the application, which excludes system paths and logs.
+    pub fn data_directory(&self) -> Option<&str> {
+        let has_logs = Path::new(&self.target).starts_with("/var/log");
+        self.host_directory().filter(|path| !has_logs && !is_system_path(path))
+    }
+
     /// Returns that path if a replica is bound to it once it has written files there.
     pub fn writable_host_directory(&self) -> Option<&str> {
-        self.host_directory().filter(|path| !self.read_only && !is_system_path(path))
+        self.data_directory().filter(|_| !self.read_only)
     }
-}
-
-impl VolumeId {
-    /// Stands for any host directory but the empty mount point of a missing file system.
-    pub const MOUNTED_DIRECTORY: Self = Self::from_bits(1 << 127);
 }
 
 /// The name under which a backup holds a bound host path that is a single file.

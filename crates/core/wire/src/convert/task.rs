@@ -12,10 +12,10 @@ use crate::field::{Choice, convert_enum, convert_list, convert_optional, convert
 use crate::{Error, pb};
 
 messages! {
-    Inheritance { hostname_id, anonymous_node }
+    Inheritance { hostname_id, preferred_node as anonymous_node, filled_directories, node_with_files }
     MountReport {
         exclusive, nested_databases, anonymous, written, local_databases, empty, populated, sqlite, has_unchanged_databases,
-        written_directories, mounted_directories,
+        written_directories, filled_directories,
     }
     NodeFailures { node, count, last_at }
     TaskAddress { network, address }

@@ -48,7 +48,7 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("local_databases", target) => mount_report(&mut task).local_databases.push(target.to_owned()),
             ("empty", target) => mount_report(&mut task).empty.push(target.to_owned()),
             ("populated", target) => mount_report(&mut task).populated.push(target.to_owned()),
-            ("on-disk", path) => mount_report(&mut task).mounted_directories.push(path.to_owned()),
+            ("filled", path) => mount_report(&mut task).filled_directories.push(path.to_owned()),
             ("wrote", path) => {
                 let directory =
                     model::TaskVolume { name: path.to_owned(), id: Some(model::VolumeId::from_bits(1)) };

@@ -208,13 +208,12 @@ fn successor_must_find_the_written_directory_which_no_backup_saves() {
 }
 
 #[test]
-fn directory_without_a_binding_of_its_own_is_checked_too() {
-    let (own, any) = (Some(model::VolumeId::from_bits(1)), Some(model::VolumeId::MOUNTED_DIRECTORY));
+fn written_directory_without_a_binding_of_its_own_is_checked_too() {
+    let own = Some(model::VolumeId::from_bits(1));
     for (service, slot, report, expected) in [
         ("global", 0, "exclusive=/srv/db wrote=/srv/db", own),
         ("global drover.volumes=per-node", 0, "exclusive=/srv/db wrote=/srv/db", None),
         ("drover.host_directories=/srv", 1, "wrote=/srv/db", own),
-        ("", 1, "on-disk=/srv/db", any),
         ("", 1, "", None),
     ] {
         let state = format!(
@@ -226,6 +225,49 @@ fn directory_without_a_binding_of_its_own_is_checked_too() {
 
         let checked = live_tasks(&cluster)[0].volumes.iter().find(|it| it.name == "/srv/db");
         assert_eq!(checked.and_then(|it| it.id), expected, "{state}");
+    }
+}
+
+#[test]
+fn another_node_must_have_files_where_a_replica_has_read_some() {
+    for (service, report, expected) in [
+        ("bind-ro=/media", "filled=/media", vec!["/media"]),
+        ("bind=/media", "filled=/media", vec!["/media"]),
+        ("x2 bind-ro=/media", "filled=/media", vec!["/media"]),
+        ("x2 bind=/media", "filled=/media", vec![]),
+        ("bind=/media", "filled=/media wrote=/media", vec![]),
+        ("bind-ro=/media", "", vec![]),
+        ("bind-ro=/other", "filled=/media", vec![]),
+        ("bind-ro=/media drover.volumes=per-node", "filled=/media", vec![]),
+    ] {
+        let state = format!("cluster | app {service} : 1→a running {report}");
+
+        let cluster = run(&state, &["node a drain", "app.1 shutdown"]);
+
+        let successor = live_tasks(&cluster).into_iter().find(|task| task.slot == 1).unwrap();
+        assert_eq!(Vec::from_iter(successor.required_directories()), expected, "{state}");
+    }
+}
+
+#[test]
+fn required_files_pass_through_tasks_that_were_rejected() {
+    let state = "cluster | app bind-ro=/media : 1→a running filled=/media";
+
+    let cluster = run(state, &["node a drain", "app.1 shutdown", "pass 10s", "app.1 rejected", "pass 10s"]);
+
+    assert_eq!(Vec::from_iter(live_tasks(&cluster)[0].required_directories()), ["/media"]);
+}
+
+#[test]
+fn replica_returns_to_the_files_that_it_is_not_bound_to() {
+    for (service, report) in [("bind-ro=/media", "filled=/media"), ("x2 bind=/media", "wrote=/media")] {
+        let state = format!("cluster | app {service} : 1→a running {report}");
+
+        let cluster = run(&state, &["app.1 failed", "pass 10s"]);
+
+        let successor = live_tasks(&cluster).into_iter().find(|task| task.slot == 1).unwrap();
+        assert_eq!(notation::name_from_id_bits(successor.node.unwrap().bits()), "a", "{state}");
+        assert_eq!(successor.required_directories().count(), 0, "{state}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, Mount, NodeId, Service, Task, TaskTemplate, TaskVolume, VolumeId};
+use model::{FormatVersion, Mount, NodeId, Service, Task, TaskTemplate, TaskVolume};
 
 use super::Pass;
 use crate::group::TaskGroup;
@@ -32,6 +32,7 @@ impl<'a> Pass<'a> {
 
     fn node_of_other_service(&self, spec: &TaskTemplate) -> Option<NodeId> {
         let view = self.view;
+        spec.mounts().find_map(Mount::host_directory)?;
         let may_be_bound =
             |it: &&Arc<Service>| is_single_replica(it) && view.may_bind_written_directory(&it.spec);
         let own = view.service(spec.id.service).filter(may_be_bound)?;
@@ -40,7 +41,7 @@ impl<'a> Pass<'a> {
             let mut written = writer.spec.mounts().filter_map(Mount::writable_host_directory);
             written.any(|path| reader.spec.mounts().any(|mount| mount.host_directory() == Some(path)))
         };
-        let others = view.services().filter(|it| it.id != own.id && it.spec.stack() == Some(stack));
+        let others = view.services_of_stack(stack).filter(|it| it.id != own.id);
         let mut sharing = others.filter(may_be_bound).filter(|it| reads_from(own, it) || reads_from(it, own));
         sharing.find_map(|other| {
             let placed = view.tasks_of_service(other.id).filter(|task| task.node.is_some());
@@ -51,8 +52,8 @@ impl<'a> Pass<'a> {
         })
     }
 
-    /// Lets the node also check the directories without a binding of their own that the last task has used there: those of a
-    /// global database, those inside a listed directory, and any whose file system may be mounted late.
+    /// Lets the node also check the written directories that have no binding of their own: those of a global database, and
+    /// those inside a listed directory.
     pub(super) fn add_directories_of_predecessor(
         &self,
         spec: &TaskTemplate,
@@ -69,17 +70,12 @@ impl<'a> Pass<'a> {
         }
         let of_slot =
             self.view.tasks_on_node(node).filter(|it| it.service == task.service && it.slot == task.slot);
-        let Some(last) = last_started(of_slot) else { return };
-        let Some(report) = &last.status.mounts else { return };
-        let mut used = Vec::new();
-        if last.has_exclusive_mount() || !volumes.is_empty() {
-            used.extend(report.written_directories.iter().chain(&last.volumes).cloned());
-        }
-        let id = Some(VolumeId::MOUNTED_DIRECTORY);
-        used.extend(report.mounted_directories.iter().map(|path| TaskVolume { name: path.clone(), id }));
-        for directory in used.into_iter().filter(|it| paths.contains(&it.name.as_str())) {
+        let last = last_started(of_slot).filter(|last| last.has_exclusive_mount() || !volumes.is_empty());
+        let Some(last) = last else { return };
+        let written = last.status.mounts.iter().flat_map(|report| &report.written_directories);
+        for directory in written.chain(&last.volumes).filter(|it| paths.contains(&it.name.as_str())) {
             if volumes.iter().all(|volume| volume.name != directory.name) {
-                volumes.push(directory);
+                volumes.push(directory.clone());
             }
         }
     }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use model::{ErrorDetail, TaskVolume};
+use model::ErrorDetail;
 
 use super::{ADMISSION_INTERVAL, Runner};
-use crate::runtime::TaskAssignment;
+use crate::runtime::{DirectoryContents, TaskAssignment};
 
 impl Runner {
-    /// Waits until the bound host directories have the data of the replica, or a user has given that up.
+    /// Waits until the host directories have the data of the replica, or a user has given that up.
     pub(super) async fn wait_for_directories(&mut self) {
         let mut has_waited = false;
         loop {
@@ -31,9 +31,12 @@ impl Runner {
     /// Adds to the status what the mounts of a prepared container have.
     pub(super) async fn examine_mounts(&mut self, assignment: &TaskAssignment) {
         self.status.mounts = self.runtime.mount_report(assignment.task.id).await.map(Arc::new);
-        for path in self.runtime.mounted_directories(assignment).await {
-            Arc::make_mut(self.status.mounts.get_or_insert_default()).mounted_directories.push(path);
-        }
+        self.examine_host_directories(assignment).await;
+    }
+
+    async fn examine_host_directories(&mut self, assignment: &TaskAssignment) {
+        let contents = self.runtime.examine_host_directories(assignment, self.status.mounts.as_deref()).await;
+        self.record_directories(contents);
     }
 
     /// After a failure, the task keeps its anonymous volumes, which the next one moves.
@@ -51,9 +54,9 @@ impl Runner {
         let assignment = self.assignments.borrow().clone();
         let task = assignment.task.id;
         self.runtime.release(task).await;
-        let written =
-            self.runtime.newly_written_directories(&assignment, self.status.mounts.as_deref()).await;
-        self.add_written_directories(written);
+        if self.status.container.is_some() {
+            self.examine_host_directories(&assignment).await;
+        }
         if let Some((mounts, since)) = self.status.mounts.as_mut().zip(self.starting_at)
             && self.runtime.has_unchanged_databases(task, since).await
         {
@@ -61,9 +64,14 @@ impl Runner {
         }
     }
 
-    pub(super) fn add_written_directories(&mut self, written: Vec<TaskVolume>) {
-        for directory in written {
-            Arc::make_mut(self.status.mounts.get_or_insert_default()).written_directories.push(directory);
+    pub(super) fn record_directories(&mut self, changes: Vec<DirectoryContents>) {
+        for contents in changes {
+            let report = Arc::make_mut(self.status.mounts.get_or_insert_default());
+            match contents {
+                DirectoryContents::Empty(path) => report.filled_directories.retain(|filled| *filled != path),
+                DirectoryContents::Filled(path) => report.filled_directories.push(path),
+                DirectoryContents::Written(directory) => report.written_directories.push(directory),
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Places a replica on the node that has its anonymous volumes.
+//! Places a replica on the node that has files of it to which it is not bound: anonymous volumes or host directories.
 
 use std::sync::Arc;
 
@@ -8,19 +8,19 @@ use super::Pass;
 use crate::group::TaskGroup;
 use crate::request::competes_for_room;
 
-/// The number of rejected tasks after which a replica leaves its anonymous volumes behind.
+/// The number of rejected tasks after which a replica leaves these files behind.
 const REJECTIONS_MAX: u32 = 3;
 
 impl<'a> Pass<'a> {
-    /// Assigns these tasks to the nodes of their anonymous volumes or lets them wait, and returns those that go elsewhere.
-    pub(super) fn follow_anonymous_volumes(
+    /// Assigns these tasks to their preferred nodes or lets them wait, and returns those that go elsewhere.
+    pub(super) fn assign_to_preferred_nodes(
         &mut self,
         group: &TaskGroup,
         spec: &Arc<TaskTemplate>,
         tasks: &[&'a Arc<Task>],
     ) -> Vec<&'a Arc<Task>> {
         let mut tasks = tasks.to_vec();
-        if tasks.iter().any(|task| task.inherited().anonymous_node.is_some()) {
+        if tasks.iter().any(|task| task.inherited().preferred_node.is_some()) {
             let group = TaskGroup::new(self.view, spec, group.volumes().to_vec(), self.now)
                 .tolerating_disk_pressure();
             tasks.retain(|task| !self.assign_or_wait(&group, spec, task));
@@ -28,9 +28,9 @@ impl<'a> Pass<'a> {
         tasks
     }
 
-    /// Returns `false` if the task has no anonymous volumes, or goes on without them.
+    /// Returns `false` if the task prefers no node, or has to go to another one.
     fn assign_or_wait(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Arc<Task>) -> bool {
-        let Some(node) = task.inherited().anonymous_node.and_then(|node| self.view.node(node)) else {
+        let Some(node) = task.inherited().preferred_node.and_then(|node| self.view.node(node)) else {
             return false;
         };
         // The tasks of global services and of moves have their nodes already.
