@@ -197,6 +197,14 @@ fn replica_that_has_written_to_a_host_directory_waits_for_its_node() {
 }
 
 #[test]
+fn successor_is_withdrawn_if_its_predecessor_writes_while_it_stops() {
+    let state =
+        "cluster | app bind=/data : 1→a running to-shutdown made=2000s wrote=/data, 1→b ready to-ready";
+
+    assert_eq!(nodes(state, &["pass 1s"]), "a");
+}
+
+#[test]
 fn successor_must_find_the_written_directory_which_no_backup_saves() {
     let cluster = run("cluster | app bind=/data : 1→a running wrote=/data", &["app.1 failed", "pass 10s"]);
 

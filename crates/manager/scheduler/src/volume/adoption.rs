@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    CopyState, FormatVersion, Node, Service, ServiceId, Task, TaskState, TaskVolume, slot_volume_name,
+    CopyState, FormatVersion, Node, Service, ServiceId, StopCause, Task, TaskState, TaskVolume,
+    is_host_directory, slot_volume_name,
 };
-use store::{Draft, Touched, View};
+use store::{Draft, TaskKey, Touched, View};
 
 use super::{Bindings, Replica, bound_volume_names, hostname, is_single_replica};
 
-/// Binds each replica without a binding to the copy that its last task has used. No task changes.
+/// Binds each replica without a binding to the copy that its last task has used.
 pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
     let view = draft.view();
-    let mut bindings = Bindings::new(view);
+    let (mut bindings, mut misplaced) = (Bindings::new(view), Vec::new());
     for service in affected_services(view, touched).into_iter().filter_map(|id| view.service(id)) {
         let (is_bound, may_bind) =
             (view.binds_replicas(&service.spec), view.may_bind_host_path(&service.spec));
@@ -36,12 +37,36 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
                     for writer in slot.iter().filter(|other| other.node == task.node) {
                         adopt_written_directories(&mut bindings, service, writer);
                     }
+                    let successors = slot.iter().filter(|it| is_on_wrong_node(&bindings, service, task, it));
+                    misplaced.extend(successors.map(|it| (TaskKey::of(it), ())));
                 }
                 hostname::record(&mut bindings, &service.spec, task);
             }
         }
     }
     bindings.into_changes().write(draft);
+    draft.change_tasks(misplaced, |task, ()| task.request_stop(TaskState::Shutdown, StopCause::Cluster));
+}
+
+/// Returns `true` for a successor that waits for its start on another node, because it was placed before its predecessor
+/// wrote the files that bind the replica. Some programs write only when they stop.
+fn is_on_wrong_node(
+    bindings: &Bindings<'_>,
+    service: &Service,
+    predecessor: &Task,
+    successor: &Task,
+) -> bool {
+    let is_waiting = successor.desired_state == TaskState::Ready && successor.node.is_some();
+    let mut written = predecessor.status.mounts.iter().flat_map(|report| &report.written_directories);
+    let is_bound_elsewhere = |directory: &TaskVolume| {
+        let node =
+            bindings.get(&directory.name).and_then(|it| it.node_of(&service.spec.name, successor.slot));
+        let is_still_written = || is_unsaved_directory(bindings.view(), service, &directory.name);
+        node.is_some() && node != successor.node && is_still_written()
+    };
+    is_waiting
+        && successor.volumes.iter().all(|it| !is_host_directory(&it.name))
+        && written.any(is_bound_elsewhere)
 }
 
 /// Returns the newest task of a slot that has been started.
