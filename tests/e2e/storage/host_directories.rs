@@ -75,3 +75,33 @@ fn new_service_waits_for_a_disk_that_a_removed_one_has_used() {
     mount_disk();
     wait_for_film();
 }
+
+#[test]
+fn reader_starts_on_no_empty_directory_of_another_node() {
+    let private = tempfile::tempdir_in("/var/tmp").unwrap();
+    let parent = private.path().to_str().unwrap();
+    let lab = &Lab::start_for_faults_with("read-directories", 1, 1, &["--private-dir", parent]);
+    Client { lab, host: "m1", program: "drover" }.load("busybox");
+    let path = format!("{parent}/media");
+    for host in ["m1", "w1"] {
+        lab.sh(host, &format!("mkdir {path}")).success();
+    }
+    lab.sh("w1", &format!("touch {path}/film")).success();
+    let flags = format!(
+        "--stop-signal KILL --restart-delay 100ms --mount type=bind,source={path},target=/media,readonly"
+    );
+    for name in ["web", "a", "b"] {
+        let service = Service::create(lab, "m1", name, &format!("{flags} busybox sleep 1000"));
+        assert_eq!(service.wait_until_running(1).0.first().unwrap().node, "w1");
+    }
+
+    lab.drover("m1", "node update --availability drain w1").success();
+    eventually_prints(&["has files only on w1"], || lab.drover("m1", "service why web"));
+    lab.run_lab("kill", &["w1"]).success();
+    eventually_prints(&["is empty, and had files on another node"], || lab.drover("m1", "service why web"));
+
+    lab.sh("m1", &format!("touch {path}/film")).success();
+    eventually("the replica runs with a copy of the files", || {
+        lab.docker("m1", "exec web.1 ls /media/film").into_result()
+    });
+}

@@ -57,7 +57,7 @@ pub use backups::uncovered::{Uncovered, UncoveredReason};
 pub use change::{Change, Conflict};
 pub use diff::{Difference, changed_services, differences, named_object_differences};
 pub use draft::Draft;
-pub use env::Env;
+pub use env::{Env, PathOwners};
 pub use format::{AwaitsMigration, FormatStatus};
 pub use kept_images::ImageNeed;
 pub use node_groups::NodeGroup;

@@ -12,7 +12,7 @@ use control::{BackupSource, Control, NodeVolumes};
 use dispatcher::{Dispatcher, ManagerAddresses};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use node_client::{NodeClient, VolumeClient};
+use node_client::{HostPathCache, NodeClient, VolumeClient};
 use problem_monitor::notification::Notifier;
 use problem_monitor::{ProblemMonitor, ProblemState, SnapshotFile};
 use tokio::sync::watch;
@@ -26,7 +26,7 @@ use super::state_dir::{NodeRecord, StateDir};
 const CONTROLLERS: &[fn(&mut Context) -> Loop] = &[
     |context| take(&mut context.dispatcher_loop),
     |context| take(&mut context.content_tracker_loop),
-    |context| leader::run(context.proposer(), context.dispatcher.silence_lookup()).boxed(),
+    planning,
     |context| leader::reconcile_roles(context.proposer()).boxed(),
     |context| leader::finish_ca_rotations(context.proposer()).boxed(),
     |context| context.control.clone().remove_former_nodes().boxed(),
@@ -89,6 +89,11 @@ pub fn start(mut context: Context) -> JoinSet<()> {
 
 fn take(created: &mut Option<Loop>) -> Loop {
     created.take().expect("each controller is listed once")
+}
+
+fn planning(context: &mut Context) -> Loop {
+    let paths = HostPathCache::new(NodeClient::new(context.dispatcher.clone()));
+    leader::run(context.proposer(), context.dispatcher.silence_lookup(), move |path| paths.find(path)).boxed()
 }
 
 fn manager_addresses(context: &mut Context) -> Loop {

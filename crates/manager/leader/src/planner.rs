@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use consensus::{Proposer, UpdateError};
 use model::{NodeId, Timestamp};
 use prometheus_text::DurationHistogram;
-use store::{Change, Env, Object, Plan, Touched, View, Wakeups};
+use store::{Change, Env, Object, PathOwners, Plan, Touched, View, Wakeups};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::stages;
@@ -28,13 +28,22 @@ const LARGE_TASK_COUNT: usize = 10_000;
 /// The duration of planning passes, without their proposals.
 pub static PLANNING_DURATION: DurationHistogram = DurationHistogram::new();
 
-/// Runs the planning stages while this manager is the leader, until Raft has stopped. `silent_since` is that of [`Env`].
-pub async fn run(proposer: Proposer, silent_since: impl Fn(NodeId) -> Option<Timestamp>) {
+/// Runs the planning stages while this manager is the leader, until Raft has stopped. The functions are those of [`Env`].
+pub async fn run(
+    proposer: Proposer,
+    silent_since: impl Fn(NodeId) -> Option<Timestamp>,
+    find_path: impl Fn(&str) -> Option<PathOwners>,
+) {
     let plan = |view: &View, touched: &Touched, env: &mut Env<'_>| {
         stages::plan(
             view,
             touched,
-            &mut Env { now: env.now, next_id: env.next_id, silent_since: &silent_since },
+            &mut Env {
+                now: env.now,
+                next_id: env.next_id,
+                silent_since: &silent_since,
+                find_path: &find_path,
+            },
         )
     };
     PlanningLoop { proposer, plan }.run().await;

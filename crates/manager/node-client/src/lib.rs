@@ -30,6 +30,7 @@ mod volume_transfer;
 pub use archived_log::ArchivedLines;
 pub use client::NodeClient;
 pub use error::Error;
+pub use host_paths::HostPathCache;
 pub use load::LoadStream;
 pub use usage::USAGE_TIMEOUT;
 pub use volume::{Archive, INCONSISTENCY_HEADER};

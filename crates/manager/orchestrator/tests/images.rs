@@ -120,7 +120,7 @@ fn update_does_not_rely_on_silent_holders() {
         orchestrator::plan(
             draft,
             touched,
-            &mut store::Env { now: env.now, next_id: env.next_id, silent_since: &silent_since },
+            &mut store::Env { silent_since: &silent_since, ..store::Env::new(env.now, env.next_id) },
         );
     });
 

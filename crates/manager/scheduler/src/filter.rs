@@ -13,7 +13,7 @@ mod resource;
 mod volume;
 
 use store::View;
-pub(crate) use volume::blocking_reason;
+pub(crate) use volume::{blocking_reason, missing_files};
 
 use crate::candidate::Candidate;
 use crate::request::SchedulingRequest;

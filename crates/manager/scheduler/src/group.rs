@@ -8,7 +8,7 @@ use model::{Mount, NodeId, Task, TaskTemplate, Timestamp};
 use store::View;
 
 use crate::candidate::Candidate;
-use crate::filter::{FILTERS, Filter, Reason, blocking_reason};
+use crate::filter::{FILTERS, Filter, Reason, blocking_reason, missing_files};
 use crate::history::ServiceHistory;
 use crate::node_set::NodeSet;
 use crate::refusal::NodeRefusal;
@@ -131,8 +131,9 @@ impl TaskGroup {
         let mut reasons: Vec<(usize, &dyn Filter)> =
             refused.into_iter().zip(self.filters.iter().copied()).filter(|(nodes, _)| *nodes > 0).collect();
         reasons.sort_by_key(|(nodes, _)| std::cmp::Reverse(*nodes));
-        let reasons: Vec<String> =
+        let mut reasons: Vec<String> =
             reasons.into_iter().map(|(nodes, filter)| filter.summarize(nodes)).collect();
+        reasons.extend(missing_files(view, &self.request.volumes));
         match reasons.is_empty() {
             true => "no suitable node".into(),
             false => format!("no suitable node ({})", reasons.join("; ")),

@@ -57,7 +57,7 @@ pub use crate::volume::{
 /// Change tracking is not needed, since the view has an index of pending tasks.
 pub fn plan(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
     loop {
-        pass::schedule(draft, env.now);
+        pass::schedule(draft, env.now, env.find_path);
         let victims = preemption::victims(draft.view(), env.now);
         if victims.is_empty() {
             return;

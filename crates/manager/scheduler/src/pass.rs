@@ -1,5 +1,6 @@
 //! One pass over the pending tasks.
 
+mod existing_files;
 mod preferred_node;
 mod written_directories;
 
@@ -11,7 +12,7 @@ use model::{
     GenericResource, Mount, NodeId, ServiceId, StatusText, Task, TaskState, TaskTemplate, TaskVolume,
     Timestamp,
 };
-use store::{Draft, Priority, TaskKey, Touched, View};
+use store::{Draft, PathOwners, Priority, TaskKey, Touched, View};
 
 use crate::disk_pressure::Replacements;
 use crate::group::{TaskGroup, group_by_volumes};
@@ -32,6 +33,9 @@ const CONFIRMED_MESSAGE: &str = "scheduler confirmed task can run on preassigned
 type Batch<'a> = (&'a Arc<TaskTemplate>, Vec<&'a Arc<Task>>);
 type Queue<'a> = BTreeMap<Priority, Vec<Batch<'a>>>;
 
+/// [`store::Env::find_path`].
+type FindPath<'a> = &'a dyn Fn(&str) -> Option<PathOwners>;
+
 /// The decision on a pending task.
 enum Decision {
     /// Runs on the node, with these generic resources and bound volumes.
@@ -41,11 +45,11 @@ enum Decision {
 }
 
 /// Assigns nodes to pending tasks and binds their volumes, or writes why they wait.
-pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
+pub(crate) fn schedule(draft: &mut Draft, now: Timestamp, find_path: FindPath<'_>) {
     let view = draft.view();
     let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
     let mut pending: Vec<&Arc<Task>> = pending.collect();
-    let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
+    let (mut pass, mut wakeups) = (Pass::new(view, now, find_path, pending.len()), Vec::new());
     pass.wait_for_cutovers(&mut pending);
     let mut queue = Queue::new();
     for (spec, tasks) in group_by_spec(view, &pending) {
@@ -88,6 +92,7 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     pass.node_set.add_rollback_claims();
     last.iter().for_each(|(spec, tasks)| pass.schedule_spec(spec, tasks));
     pass.explain_unassigned();
+    wakeups.append(&mut pass.wakeups);
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
     bindings.write(draft);
     wakeups.into_iter().for_each(|time| draft.wake_at(time, Touched::empty()));
@@ -129,6 +134,8 @@ fn must_wait(view: &View, spec: &TaskTemplate) -> bool {
 struct Pass<'a> {
     view: &'a View,
     now: Timestamp,
+    find_path: FindPath<'a>,
+    wakeups: Vec<Timestamp>,
     node_set: NodeSet<'a>,
     nodes_with_disk_pressure: OnceCell<BTreeSet<NodeId>>,
     named_resources: NamedResources,
@@ -142,10 +149,12 @@ struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    fn new(view: &'a View, now: Timestamp, task_count: usize) -> Self {
+    fn new(view: &'a View, now: Timestamp, find_path: FindPath<'a>, task_count: usize) -> Self {
         Self {
             view,
             now,
+            find_path,
+            wakeups: Vec::new(),
             node_set: NodeSet::new(view),
             nodes_with_disk_pressure: OnceCell::new(),
             named_resources: NamedResources::default(),
@@ -239,6 +248,7 @@ impl<'a> Pass<'a> {
 
     fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
         let mut tasks = self.assign_to_preferred_nodes(&group, spec, tasks);
+        let Some(group) = self.follow_existing_files(group, spec, &mut tasks) else { return };
         self.follow_other_services(&group, spec, &mut tasks);
         let (mut preassigned, tasks): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| task.node.is_some());
@@ -339,7 +349,10 @@ impl<'a> Pass<'a> {
         if spec.one_off.is_none() {
             self.bindings.unbind_directories_unless_on(&spec.task.container.mounts, replica, node);
         }
-        let bound = group.volumes().iter().filter(|volume| !matches!(volume.location, Location::Mounted(_)));
+        let bound = group
+            .volumes()
+            .iter()
+            .filter(|volume| !matches!(volume.location, Location::Mounted(_) | Location::Files(_)));
         let place = if spec.one_off.is_some() { Bindings::place_one_off } else { Bindings::place };
         bound.map(|volume| place(&mut self.bindings, &volume.name, replica, node, task.id)).collect()
     }

@@ -3,7 +3,6 @@
 //! `facts` collects what the cluster and the client have, `decision` chooses what each mount becomes, and `conversion`
 //! changes the specs, with the archives that `volume_source` chooses.
 
-mod absolute_paths;
 mod adoption;
 mod conversion;
 mod decision;
@@ -99,17 +98,17 @@ impl Planner<'_> {
             self.queries.nodes.host_paths = nodes::queries(&facts, &decisions, &project.host_paths, changes);
             return ProjectFiles::default();
         };
-        let (mut missing, mut bindings) = (Vec::new(), BTreeMap::new());
+        let mut missing = Vec::new();
         if let Some((of_project, of_host_paths)) = answers.split_first() {
             facts.nodes.clone_from(of_project);
-            let absolute = || project.host_paths.iter().zip(of_host_paths);
-            bindings = absolute_paths::first_bindings(self.view, absolute(), changes);
-            for (mount, nodes) in absolute() {
-                // Only the node of a bound directory needs the path.
+            for (mount, nodes) in project.host_paths.iter().zip(of_host_paths) {
+                // The scheduler sends a single replica to a node that has the path.
                 let path = mount.source.to_string_lossy();
+                let is_found = nodes.iter().any(|node| facts::has(node, &mount.source))
+                    || self.view.volume_binding(&path).is_some();
                 let is_single =
                     changes.iter().any(|it| it.spec.name == mount.service && facts::is_single(&it.spec));
-                if is_single && (bindings.contains_key(&*path) || self.view.volume_binding(&path).is_some()) {
+                if is_single && is_found && !model::is_system_path(&path) {
                     continue;
                 }
                 missing.extend(host_paths::missing_path(mount, &mount.source, &Vec::from_iter(nodes)));
@@ -117,11 +116,9 @@ impl Planner<'_> {
         }
         self.warn_of_mounts(missing);
         if decisions.is_empty() {
-            return ProjectFiles { bindings, ..ProjectFiles::default() };
+            return ProjectFiles::default();
         }
-        let mut files = Converter::new(self, &facts, &decisions, changes).convert_services(changes);
-        bindings.append(&mut files.bindings);
-        ProjectFiles { bindings, ..files }
+        Converter::new(self, &facts, &decisions, changes).convert_services(changes)
     }
 
     fn warn_of_mounts(&mut self, messages: Vec<MountMessage>) {

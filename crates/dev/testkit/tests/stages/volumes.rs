@@ -1,7 +1,7 @@
 //! Where replicas run with their volumes, and what they inherit.
 
 use model::Task;
-use store::Touched;
+use store::{Draft, Env, PathOwners, Touched};
 use testkit::{Stage, TestCluster, apply_event, notation};
 
 const STAGES: &[Stage] =
@@ -29,9 +29,13 @@ fn live_tasks(cluster: &TestCluster) -> Vec<&Task> {
 
 /// Returns the sorted nodes of the live tasks, with `-` for one that waits.
 fn nodes(cluster: &str, events: &[&str]) -> String {
+    node_names(&run(cluster, events))
+}
+
+fn node_names(cluster: &TestCluster) -> String {
     let name =
         |task: &Task| task.node.map_or("-".to_owned(), |node| notation::name_from_id_bits(node.bits()));
-    let mut names: Vec<String> = live_tasks(&run(cluster, events)).into_iter().map(name).collect();
+    let mut names: Vec<String> = live_tasks(cluster).into_iter().map(name).collect();
     names.sort();
     names.concat()
 }
@@ -233,6 +237,34 @@ fn written_directory_without_a_binding_of_its_own_is_checked_too() {
 
         let checked = live_tasks(&cluster)[0].volumes.iter().find(|it| it.name == "/srv/db");
         assert_eq!(checked.and_then(|it| it.id), expected, "{state}");
+    }
+}
+
+#[test]
+fn first_task_goes_to_a_node_that_has_files_at_its_path() {
+    let on_a = || [model::NodeId::from_bits(notation::id_bits("a"))].into();
+    let files = Some(PathOwners { with_path: on_a(), with_files: on_a() });
+    let path = Some(PathOwners { with_path: on_a(), ..PathOwners::default() });
+    for (state, owners, expected) in [
+        ("app bind=/media", &files, "a"),
+        ("app bind=/media", &path, "a"),
+        ("app bind=/media", &None, "-"),
+        ("app x2 bind-ro=/media", &files, "aa"),
+        ("app x2 bind=/media", &files, "ab"),
+        ("app bind=/var/log/app", &files, "b"),
+        ("app bind=/media where=node.hostname==b", &files, "b"),
+        ("app bind=/media drover.volumes=per-node", &files, "b"),
+    ] {
+        let mut cluster = TestCluster::parse(&format!("{NODES} | cluster | {state}"));
+        cluster.apply(&cluster.plan_stages(&STAGES[..3], &Touched::Everything));
+        let (mut draft, mut next_id) = (Draft::new(cluster.view.clone()), || 1);
+        let mut env = Env { find_path: &|_| owners.clone(), ..Env::new(cluster.now, &mut next_id) };
+
+        scheduler::plan(&mut draft, &Touched::Everything, &mut env);
+
+        cluster.apply(&draft.into_plan());
+        assert_eq!(node_names(&cluster), expected, "{state}");
+        assert!(cluster.view.volume_binding("/media").is_none(), "{state}");
     }
 }
 

@@ -166,7 +166,7 @@ impl PlannedCluster {
             self.last_id += 1;
             self.last_id
         };
-        let env = &mut Env { now, next_id: &mut next_id, silent_since: &|_| self.silent_since };
+        let env = &mut Env { silent_since: &|_| self.silent_since, ..Env::new(now, &mut next_id) };
         orchestrator::plan(&mut draft, &touched, env);
         orchestrator::revision::plan(&mut draft, &touched, env);
         let plan = draft.into_plan();

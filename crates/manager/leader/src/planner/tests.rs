@@ -242,7 +242,7 @@ async fn planner_stops_when_consensus_stops() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_stages_assign_a_service_to_a_node() {
     let (_dir, proposer) = manager(1 << 20).await;
-    let running = tokio::spawn(run(proposer.clone(), |_| None));
+    let running = tokio::spawn(run(proposer.clone(), |_| None, |_| Some(store::PathOwners::default())));
     let create = |object: Object| Change::Put(object.with_meta(model::Meta::default()));
     let view = notation::parse("node a | web x3");
 

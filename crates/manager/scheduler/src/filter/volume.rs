@@ -61,7 +61,17 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
         | Location::Beside { .. }
         | Location::Apart(_)
         | Location::Copies(_)
-        | Location::Mounted(_) => None,
+        | Location::Mounted(_)
+        | Location::Files(_) => None,
+    })
+}
+
+/// Names the nodes that have the files of a host directory, if others lack them.
+pub(crate) fn missing_files(view: &View, volumes: &[VolumeRequirement]) -> Option<String> {
+    volumes.iter().find_map(|VolumeRequirement { name, location }| {
+        let Location::Files(nodes) = location else { return None };
+        let text = format!("{name} has files only on {}: copy them to another node", names(view, nodes));
+        (nodes.len() < view.node_count()).then_some(text)
     })
 }
 
@@ -130,7 +140,7 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             "add a node, on which this replica starts with a new copy",
         ),
         Location::Beside { volume: other, node: owner } => explain_beside(view, other, *owner),
-        Location::New => Reason::no_description(),
+        Location::New | Location::Files(_) => Reason::no_description(),
     }
 }
 
@@ -189,6 +199,7 @@ fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
         | Location::Beside { .. }
         | Location::Apart(_)
         | Location::Mounted(_)
+        | Location::Files(_)
         | Location::Ambiguous(_) => None,
     };
     let has_several = view.volume_binding(&volume.name).is_some_and(|binding| binding.copies.len() > 1);

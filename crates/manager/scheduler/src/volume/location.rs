@@ -29,6 +29,8 @@ pub(crate) enum Location {
     Apart(BTreeSet<NodeId>),
     /// Another file system, which these nodes mount under this name. It is not bound.
     Mounted(BTreeSet<NodeId>),
+    /// A host directory that has files on these nodes. It is not bound.
+    Files(BTreeSet<NodeId>),
     /// The bound copy has vanished from this node, or the node has been removed.
     Lost(NodeId),
     /// One of these nodes, of which a user has to choose.
@@ -42,7 +44,7 @@ impl Location {
             Self::New => true,
             Self::Beside { volume: _, node: required } => *required == node,
             Self::Apart(taken) => !taken.contains(&node),
-            Self::Copies(nodes) | Self::Mounted(nodes) => nodes.contains(&node),
+            Self::Copies(nodes) | Self::Mounted(nodes) | Self::Files(nodes) => nodes.contains(&node),
             Self::Lost(_) | Self::Ambiguous(_) => false,
         }
     }
