@@ -12,7 +12,7 @@ use crate::{ContainerId, Engine, Error};
 const SHELLS: [&str; 3] = ["sh", "bash", "ash"];
 
 impl Engine {
-    /// Fails if the same program already runs on a database that a container mounts. Other programs, such as a dump or a
+    /// Fails if the same executable already runs on a database that a container mounts. Others, such as a dump or a
     /// shell, may start.
     pub(crate) async fn check_not_second_server(&self, own: &Record) -> Result<(), Error> {
         if own.mounts.iter().all(|mount| mount.read_only) {
@@ -27,7 +27,7 @@ impl Engine {
                 }
                 record.clone()
             };
-            if !self.has_process(&other.id) || self.program_of(own) != self.program_of(&other) {
+            if !self.has_process(&other.id) || self.executable_of(own) != self.executable_of(&other) {
                 continue;
             }
             let mounts = self.data_mounts(&other.id).await;
@@ -48,7 +48,7 @@ impl Engine {
         let record = |id: &ContainerId| self.entry(id).ok().map(|entry| entry.record().clone());
         record(one)
             .zip(record(other))
-            .is_some_and(|(one, other)| self.program_of(&one) == self.program_of(&other))
+            .is_some_and(|(one, other)| self.executable_of(&one) == self.executable_of(&other))
     }
 
     /// Returns the paths below `target` that the command or the environment of a container names, relative to it.
@@ -59,11 +59,11 @@ impl Engine {
         command.chain(&config.env).flat_map(|text| paths_below(text, target)).collect()
     }
 
-    fn program_of(&self, record: &Record) -> Vec<String> {
+    fn executable_of(&self, record: &Record) -> Vec<String> {
         let default = self.find_image(&record.image_id).ok().and_then(|image| image.config.cmd);
         let [entrypoint, command] =
             [&record.config.entrypoint, &record.config.cmd].map(|it| it.as_deref().unwrap_or_default());
-        program(entrypoint, command, &default.unwrap_or_default())
+        executable(entrypoint, command, &default.unwrap_or_default())
     }
 }
 
@@ -102,9 +102,9 @@ fn writes_to(record: &Record, directory: Directory<'_>) -> bool {
 
 /// Returns the words that tell what a container runs. The entrypoints of database images take a command that begins with
 /// an option for their default one. The name of a shell or of a script, such as `run.sh`, tells nothing.
-fn program(entrypoint: &[String], command: &[String], default: &[String]) -> Vec<String> {
-    let names_program = command.first().is_some_and(|word| !word.starts_with('-'));
-    let words = if names_program {
+fn executable(entrypoint: &[String], command: &[String], default: &[String]) -> Vec<String> {
+    let names_executable = command.first().is_some_and(|word| !word.starts_with('-'));
+    let words = if names_executable {
         command
     } else if default.is_empty() {
         entrypoint
@@ -138,9 +138,9 @@ mod tests {
     }
 
     #[test]
-    fn options_and_paths_do_not_change_the_program() {
+    fn options_and_paths_do_not_change_the_executable() {
         let words = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
-        let of = |command| program(&words("entrypoint.sh"), &words(command), &words("postgres"));
+        let of = |command| executable(&words("entrypoint.sh"), &words(command), &words("postgres"));
         for (one, other, is_same) in [
             ("postgres", "postgres -c log_statement=all", true),
             ("postgres", "-c log_statement=all", true),

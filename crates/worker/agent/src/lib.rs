@@ -60,8 +60,8 @@ pub use planned_restart::announce_restart;
 pub use reconnection::Reconnection;
 pub use restarter::{RestartOptions, RestartRequest, Restarter};
 pub use runtime::{
-    ContainerPhase, DatabaseUse, DirectoryContents, Error as RuntimeError, Exit, HeldImage, LogLine,
-    LogOptions, LogStream, Runtime, ServerEvidence, StartedContainer, TaskAssignment, TaskContainer,
+    ContainerPhase, DatabasePresence, DirectoryContents, Error as RuntimeError, Exit, HeldImage, LogLine,
+    LogOptions, LogStream, ObservedProcesses, Runtime, StartedContainer, TaskAssignment, TaskContainer,
     VolumeUser,
 };
 pub use service_change::ServiceChange;

@@ -302,8 +302,8 @@ pub struct VolumeUser {
     /// The name of the volume, or the path on the host.
     pub volume: String,
     pub is_writer: bool,
-    pub database: DatabaseUse,
-    pub evidence: ServerEvidence,
+    pub database: DatabasePresence,
+    pub processes: ObservedProcesses,
     /// Set unless it has started after the task that asks, or is that task.
     pub is_older: bool,
     pub is_same_service: bool,
@@ -315,7 +315,7 @@ pub struct VolumeUser {
 
 /// What the container of a [`VolumeUser`] shows, compared with that of the task that asks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ServerEvidence {
+pub struct ObservedProcesses {
     /// Set while it may not have had the time to open a database.
     pub is_starting: bool,
     pub has_database_open: bool,
@@ -327,7 +327,7 @@ pub struct ServerEvidence {
 
 /// Whether a [`VolumeUser`] has a database in the very directory to which the new task can write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DatabaseUse {
+pub enum DatabasePresence {
     None,
     /// It has only just started, and may be about to open one.
     Pending,

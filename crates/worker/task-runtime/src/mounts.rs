@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use agent::{DatabaseUse, ServerEvidence, VolumeUser};
+use agent::{DatabasePresence, ObservedProcesses, VolumeUser};
 use engine::{DataMount, Engine, TaskMount};
 use engine_json::container::SERVICE_LABEL;
 use model::{Labels, MountReport, Task, TaskId, VolumeAccess};
@@ -86,19 +86,19 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
     let own_id = task.id.to_string();
     let own_start = all.iter().find(|it| it.labels.get(TASK_LABEL) == Some(&own_id)).map(|it| it.started_at);
     // The oldest task of a service stands for all, since a later one would not have started beside its database.
-    let mut examined: BTreeMap<_, (DatabaseUse, ServerEvidence)> = BTreeMap::new();
+    let mut examined: BTreeMap<_, (DatabasePresence, ObservedProcesses)> = BTreeMap::new();
     let mut users = Vec::new();
     for other in all.iter().filter(|mount| mount.is_running) {
         let Some(id) = other.labels.get(TASK_LABEL).and_then(|id| id.parse().ok()) else { continue };
         let key = (other.labels.get(SERVICE_LABEL), &other.source, &other.subpath);
-        let (database, evidence) = match (examined.get(&key).copied(), find_same(&own, other)) {
+        let (database, processes) = match (examined.get(&key).copied(), find_same(&own, other)) {
             (Some(known), _) => known,
-            (None, None) => (DatabaseUse::None, ServerEvidence::default()),
+            (None, None) => (DatabasePresence::None, ObservedProcesses::default()),
             (None, Some(own)) => {
                 let of_other = engine.data_mounts(&container_id(id)).await;
                 let of_other = find_same(&of_other, other);
                 let open = of_other.and_then(|it| it.open_database.as_ref());
-                let evidence = ServerEvidence {
+                let processes = ObservedProcesses {
                     is_starting: is_younger(other, DATABASE_OPENING_TIME),
                     has_database_open: open.is_some(),
                     has_same_database_open: open.is_some() && open == own.open_database.as_ref(),
@@ -112,12 +112,12 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
                     has_same_executable_and_target: of_other.is_some_and(|it| it.target == own.target)
                         && engine.has_same_executable(&container_id(task.id), &container_id(id)),
                 };
-                (database_use(own, of_other, other, &all).await, evidence)
+                (database_presence(own, of_other, other, &all).await, processes)
             }
         };
         // Replicas that have a directory each are examined one by one.
-        if !evidence.has_other_directory {
-            examined.insert(key, (database, evidence));
+        if !processes.has_other_directory {
+            examined.insert(key, (database, processes));
         }
         users.push(VolumeUser {
             task: id,
@@ -125,7 +125,7 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
             volume: other.source.clone(),
             is_writer: !other.read_only,
             database,
-            evidence,
+            processes,
             is_older: own_start.is_none_or(|own| other.started_at < own),
             is_same_service: is_of_service(other),
             has_other_options: volumes.get(&other.source).is_some_and(|options| *options != other.options),
@@ -146,19 +146,19 @@ fn is_younger(mount: &TaskMount, time: Duration) -> bool {
 }
 
 /// Tells whether a directory has a database. Only the image, target or declaration of the other task may show that.
-async fn database_use(
+async fn database_presence(
     own: &DataMount,
     of_other: Option<&DataMount>,
     other: &TaskMount,
     all: &[TaskMount],
-) -> DatabaseUse {
+) -> DatabasePresence {
     let is_whole = |mount: &DataMount| mount.access == VolumeAccess::Exclusive && !mount.is_nested_database;
     if is_whole(own) || of_other.is_some_and(is_whole) {
-        return DatabaseUse::Whole;
+        return DatabasePresence::Whole;
     }
-    let Some(of_other) = of_other else { return DatabaseUse::None };
+    let Some(of_other) = of_other else { return DatabasePresence::None };
     if of_other.is_nested_database {
-        return DatabaseUse::Nested;
+        return DatabasePresence::Nested;
     }
     let mut of_service = all.iter().filter(|mount| {
         mount.source == other.source && mount.labels.get(SERVICE_LABEL) == other.labels.get(SERVICE_LABEL)
@@ -166,8 +166,8 @@ async fn database_use(
     let is_first_start = of_service.all(|mount| is_younger(mount, DATABASE_CREATION_TIME));
     let may_open = of_other.may_become_exclusive && is_younger(other, DATABASE_OPENING_TIME);
     if may_open && (is_first_start || of_other.has_database_files().await) {
-        DatabaseUse::Pending
+        DatabasePresence::Pending
     } else {
-        DatabaseUse::None
+        DatabasePresence::None
     }
 }

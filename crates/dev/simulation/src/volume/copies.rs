@@ -78,13 +78,17 @@ impl Copies {
         let Some(User { volume, service, .. }) = User::of(assignment) else { return Vec::new() };
         let running = self.users_of(&volume).filter(|(_, user)| user.is_running);
         let to_user = |(task, user): (TaskId, &User)| VolumeUser {
-            evidence: agent::ServerEvidence::default(),
+            processes: agent::ObservedProcesses::default(),
             is_older: true,
             task,
             container: user.container.clone(),
             volume: volume.clone(),
             is_writer: true,
-            database: if user.is_exclusive() { agent::DatabaseUse::Whole } else { agent::DatabaseUse::None },
+            database: if user.is_exclusive() {
+                agent::DatabasePresence::Whole
+            } else {
+                agent::DatabasePresence::None
+            },
             is_same_service: user.service == service,
             is_first_use: true,
             has_other_options: true,

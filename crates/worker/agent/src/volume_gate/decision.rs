@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{Task, TaskId, TaskState, TaskTemplate};
 
-use crate::runtime::{DatabaseUse, VolumeUser};
+use crate::runtime::{DatabasePresence, VolumeUser};
 
 /// The tasks of a node, without those that are removed with their service or slot.
 pub(super) type AssignedTasks = BTreeMap<TaskId, AssignedTask>;
@@ -40,16 +40,16 @@ impl AssignedTask {
         let is_same_program = user.is_same_service || self.program == other.program;
         let was_second_server = other.second_servers.contains(&self.program);
         let is_same_server =
-            is_same_program || user.evidence.has_same_executable_and_target || was_second_server;
+            is_same_program || user.processes.has_same_executable_and_target || was_second_server;
         // The spec of a database with a start script looks like that of an init container.
         let is_other_idle =
-            other.is_init_container && !user.evidence.has_database_open && !user.evidence.is_starting;
+            other.is_init_container && !user.processes.has_database_open && !user.processes.is_starting;
         let may_serve_same_database = match user.database {
-            DatabaseUse::None => false,
-            DatabaseUse::Pending => is_same_program,
-            DatabaseUse::Nested if user.evidence.has_other_directory => was_second_server,
-            DatabaseUse::Nested => is_same_server,
-            DatabaseUse::Whole => is_same_server || !self.is_init_container && !is_other_idle,
+            DatabasePresence::None => false,
+            DatabasePresence::Pending => is_same_program,
+            DatabasePresence::Nested if user.processes.has_other_directory => was_second_server,
+            DatabasePresence::Nested => is_same_server,
+            DatabasePresence::Whole => is_same_server || !self.is_init_container && !is_other_idle,
         };
         may_serve_same_database && self.is_guarded_from(other, user)
     }
@@ -78,10 +78,11 @@ pub(super) fn before_start<'a>(
     users: &'a [VolumeUser],
 ) -> Option<Wait<'a>> {
     for user in users.iter().filter(|user| user.is_writer) {
-        let has_database = matches!(user.database, DatabaseUse::Nested | DatabaseUse::Whole);
+        let has_database = matches!(user.database, DatabasePresence::Nested | DatabasePresence::Whole);
         match tasks.get(&user.task).filter(|other| other.is_desired) {
             Some(other) if own.excludes(other, user) => {
-                let is_server = has_database && (user.evidence.has_database_open || !other.is_init_container);
+                let is_server =
+                    has_database && (user.processes.has_database_open || !other.is_init_container);
                 return Some(if is_server { Wait::Server(user) } else { Wait::Starting(user) });
             }
             None if has_database || may_replace(user, tasks, users) => {
@@ -101,7 +102,7 @@ pub(super) fn yield_to_older_server<'a>(
 ) -> Option<&'a VolumeUser> {
     let own = tasks.get(&task)?.clone();
     let mut servers =
-        users.iter().filter(|it| it.is_writer && it.is_older && it.evidence.has_same_database_open);
+        users.iter().filter(|it| it.is_writer && it.is_older && it.processes.has_same_database_open);
     let server = servers.find(|user| {
         tasks.get(&user.task).is_some_and(|it| it.is_desired && own.is_guarded_from(it, user))
     })?;
@@ -127,7 +128,7 @@ pub(super) fn is_desired(tasks: &AssignedTasks, user: &VolumeUser) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::ServerEvidence;
+    use crate::runtime::ObservedProcesses;
 
     fn assigned(words: &str) -> AssignedTask {
         AssignedTask {
@@ -155,12 +156,12 @@ mod tests {
                 volume: "data".to_owned(),
                 is_writer: !words.contains("reader"),
                 database: match own.split(' ').next() {
-                    Some("exclusive") => DatabaseUse::Whole,
-                    Some("nested") => DatabaseUse::Nested,
-                    Some("pending") => DatabaseUse::Pending,
-                    _ => DatabaseUse::None,
+                    Some("exclusive") => DatabasePresence::Whole,
+                    Some("nested") => DatabasePresence::Nested,
+                    Some("pending") => DatabasePresence::Pending,
+                    _ => DatabasePresence::None,
                 },
-                evidence: ServerEvidence {
+                processes: ObservedProcesses {
                     is_starting: words.contains("starting"),
                     has_database_open: words.contains("open"),
                     has_same_database_open: words.contains("both"),
