@@ -1,6 +1,7 @@
 //! What nodes do with shared, exclusive and anonymous volumes.
 
 use std::fs;
+use std::time::Duration;
 
 use crate::support::{Client, Lab, Service, eventually};
 
@@ -49,6 +50,28 @@ fn node_runs_one_server_on_a_database_that_only_its_files_show() {
     lab.docker("m1", &format!("{container} cat /data/pg/PG_VERSION")).prints(&["17"]);
     lab.drover("m1", "service update --detach --accept-risk two-writers second").success();
     second.wait_until_running(1);
+}
+
+#[test]
+fn node_stops_the_younger_server_of_a_database_that_both_replicas_open_late() {
+    let lab = start("late-database", 0);
+    // Both replicas start before a file exists. Only in the first does the entrypoint have the database open.
+    let script = "sleep 6; if mkdir /data/db; then exec 3<>/data/db/ibdata1; sleep 1; fi; \
+                  exec sleep 999 3<>/data/db/ibdata1";
+    for (name, check) in [("running", ""), ("starting", "--health-cmd false --health-start-period 1h")] {
+        let flags = format!("{FAST} {check} --replicas 2 --mount source={name},target=/data");
+        let db = Service::create(&lab, "m1", name, &format!("{flags} busybox sh -c '{script}'"));
+
+        let (_, time) = db.wait_until("a server is stopped", |tasks| {
+            tasks.iter().any(|task| task.error.contains("stopped, since"))
+        });
+
+        // The younger one opens the database after 8 s.
+        assert!(time < Duration::from_secs(15), "{name}: {time:?}");
+        db.wait_for_error("keep one server");
+        let containers = lab.drover("m1", "ps --format {{.Names}}").success();
+        assert_eq!(containers.lines().filter(|it| it.starts_with(name)).count(), 1, "{containers}");
+    }
 }
 
 #[test]

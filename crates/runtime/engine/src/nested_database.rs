@@ -25,6 +25,8 @@ const ENTRIES_MAX: usize = 256;
 const SUBDIRECTORIES_MAX: usize = 32;
 /// The time for which a database counts as open after it was seen so. Images restart their server after its initialization.
 const OPEN_TIME: Duration = Duration::from_secs(60);
+/// The time for which a look is reused, as by tasks that wait. The process that it has found may only be an entrypoint.
+const REUSE_TIME: Duration = Duration::from_millis(200);
 /// The mode of a link in `/proc/PID/fd` to a file that is open for reading and writing. Copies only do one of them.
 const READ_WRITE: u32 = 0o600;
 
@@ -52,7 +54,7 @@ impl Engine {
     ) -> Option<OpenDatabase> {
         let entry = self.entry(id).ok()?;
         let mut seen = entry.open_databases.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if seen.get(target).is_none_or(|(at, _)| at.elapsed() > OPEN_TIME / 2) {
+        if seen.get(target).is_none_or(|(at, _)| at.elapsed() > REUSE_TIME) {
             let list_processes = self.containers().process_list(id);
             let found = list_processes().into_iter().take(PROCESSES_MAX).find_map(|pid| {
                 let directory = database_at(&open_paths(pid), Path::new(target), dir, is_whole)?;

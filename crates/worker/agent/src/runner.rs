@@ -269,13 +269,17 @@ impl Runner {
     /// Waits until a started container is healthy, has exited or has to stop. An exit is returned instead of reported.
     async fn wait_until_ready(&mut self) -> Option<Exit> {
         let mut assignments = self.assignments.clone();
-        let task = assignments.borrow().task.id;
-        let runtime = self.runtime.clone();
+        let assignment = assignments.borrow().clone();
+        let (runtime, reported) = (self.runtime.clone(), self.status.mounts.clone());
         let early_exit = tokio::select! {
             biased;
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
+            error = self.volume_gate.wait_for_older_server(&*runtime, &assignment, reported.as_deref()) => {
+                let _stopped_again_below = self.kill_container().await;
+                Err(error)
+            }
             ready = self.readiness() => ready.map(|()| None),
-            exit = runtime.wait(task) => exit.map(Some),
+            exit = runtime.wait(assignment.task.id) => exit.map(Some),
             () = wait_for_stop(&mut assignments) => return None,
         };
         match early_exit {

@@ -6,7 +6,6 @@ mod decision;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::{MountKind, MountReport, TaskId, TaskStatus, describe_binding};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -15,9 +14,6 @@ use wire::assignment::AssignmentItems;
 use self::decision::{AssignedTask, AssignedTasks, Wait};
 use crate::runtime::{Error, Runtime, TaskAssignment};
 use crate::task_assignment::{assigned_task, assigned_template};
-
-/// The interval at which a task on an exclusive directory looks for an older server of its database.
-const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The gate through which all tasks of a node with volumes or host directories start. Clones share their state.
 #[derive(Debug, Clone)]
@@ -69,11 +65,7 @@ impl VolumeGate {
         assignment: &TaskAssignment,
         status: &TaskStatus,
     ) -> Result<Admission, Error> {
-        let has_data = assignment.spec.mounts().any(|mount| {
-            mount.named_volume().is_some() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
-        });
-        let has_anonymous_data = status.mounts.is_some();
-        if !has_data && !has_anonymous_data {
+        if !has_data(assignment, status.mounts.as_deref()) {
             return Ok(Admission::Granted(None));
         }
         let permit = self.start.clone().acquire_owned().await.ok();
@@ -102,14 +94,14 @@ impl VolumeGate {
         Ok(reason.map_or(Admission::Granted(None), Admission::Blocked))
     }
 
-    /// Waits until a running task turns out to be the second server of a database, and returns why it has to stop.
+    /// Waits until a started task turns out to be the second server of a database, and returns why it has to stop.
     pub async fn wait_for_older_server(
         &self,
         runtime: &dyn Runtime,
         assignment: &TaskAssignment,
         mounts: Option<&MountReport>,
     ) -> Error {
-        if mounts.is_none_or(|report| report.exclusive.is_empty()) {
+        if !has_data(assignment, mounts) {
             return std::future::pending().await;
         }
         loop {
@@ -125,7 +117,10 @@ impl VolumeGate {
                     user.container
                 ));
             }
-            tokio::time::sleep(SERVER_CHECK_INTERVAL).await;
+            match decision::server_check_pause(&users) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return std::future::pending().await,
+            }
         }
     }
 
@@ -159,4 +154,12 @@ impl VolumeGate {
             ),
         })
     }
+}
+
+/// Returns `true` if a task may share a directory with another one. Only its report shows anonymous volumes.
+fn has_data(assignment: &TaskAssignment, report: Option<&MountReport>) -> bool {
+    report.is_some()
+        || assignment.spec.mounts().any(|mount| {
+            mount.named_volume().is_some() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
+        })
 }

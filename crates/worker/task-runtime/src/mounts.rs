@@ -115,8 +115,9 @@ pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labe
                 (database_presence(own, of_other, other, &all).await, processes)
             }
         };
-        // Replicas that have a directory each are examined one by one.
-        if !processes.has_other_directory {
+        // Replicas are examined one by one if they have a directory each, or may open their database in any order.
+        let is_own_open = find_same(&own, other).is_some_and(|own| own.open_database.is_some());
+        if !processes.has_other_directory && (processes.has_database_open || !is_own_open) {
             examined.insert(key, (database, processes));
         }
         users.push(VolumeUser {

@@ -79,7 +79,7 @@ impl Copies {
         let running = self.users_of(&volume).filter(|(_, user)| user.is_running);
         let to_user = |(task, user): (TaskId, &User)| VolumeUser {
             processes: agent::ObservedProcesses::default(),
-            is_older: true,
+            is_older: task != assignment.task.id,
             task,
             container: user.container.clone(),
             volume: volume.clone(),

@@ -1,10 +1,15 @@
 //! Decides for which other writer of its volumes a task waits; pure.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Task, TaskId, TaskState, TaskTemplate};
 
 use crate::runtime::{DatabasePresence, VolumeUser};
+
+/// The pause between two checks for an older server, for each writer that may be one. It bounds the load of many replicas.
+const SERVER_CHECK_PAUSE: Duration = Duration::from_millis(250);
+const SERVER_CHECK_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The tasks of a node, without those that are removed with their service or slot.
 pub(super) type AssignedTasks = BTreeMap<TaskId, AssignedTask>;
@@ -108,6 +113,18 @@ pub(super) fn yield_to_older_server<'a>(
     })?;
     tasks.get_mut(&server.task)?.second_servers.push(own.program);
     Some(server)
+}
+
+/// Returns the time until a task checks for an older server again, or `None` if there can be none.
+pub(super) fn server_check_pause(users: &[VolumeUser]) -> Option<Duration> {
+    let older = || users.iter().filter(|user| user.is_writer && user.is_older);
+    let possible_servers = older().filter(|it| {
+        it.is_same_service || it.processes.has_same_executable_and_target || it.processes.has_database_open
+    });
+    match possible_servers.map(|_| SERVER_CHECK_PAUSE).sum::<Duration>() {
+        Duration::ZERO => older().next().map(|_| SERVER_CHECK_PAUSE_MAX),
+        pause => Some(pause.min(SERVER_CHECK_PAUSE_MAX)),
+    }
 }
 
 /// Returns `true` if a task may be the replacement of a stopping writer. Their volume may hold an unknown database.
@@ -248,6 +265,21 @@ mod tests {
             if stops {
                 assert_eq!(before_start(&assigned(own), &tasks, &users), Some(Wait::Server(&users[0])));
             }
+        }
+    }
+
+    #[test]
+    fn task_checks_often_only_beside_a_possible_server() {
+        for (others, millis) in [
+            ("replica", Some(250)),
+            ("executable, worker", Some(250)),
+            ("open, replica, younger replica", Some(500)),
+            (["replica"; 21].join(",").as_str(), Some(5000)),
+            ("worker", Some(5000)),
+            ("younger replica open, reader replica", None),
+        ] {
+            let (_, users) = beside("", others);
+            assert_eq!(server_check_pause(&users), millis.map(Duration::from_millis), "{others}");
         }
     }
 
