@@ -331,10 +331,9 @@ fn accept_risks(page: &Session) {
     page.browser.go("services/shop_db");
     page.browser.click("Scale");
     page.fill("replicas", "2");
-    accept("two-writers");
-    page.confirm("Scale", &["drover service scale shop_db=2 --accept-risk two-writers"]);
-    page.has_field("shop_db", ".Spec.Labels", "two-writers");
-    assert!(!page.shows("body", &["2 of 2 replicas"]).contains("Dismiss"));
+    let refusal = page.shows("dialog", &["risk two-writers", "keep one replica"]);
+    assert!(!refusal.contains("Accept the risk"), "{refusal}");
+    page.browser.click("Cancel");
 
     plan_edit(page, "port: 8080", "allow: 192.0.2.1\n        port: 8080");
     page.confirm("Deploy", &["drover.route.allow"]);

@@ -81,8 +81,10 @@ fn release_that_answers_with_errors_is_rolled_back() {
 fn stack_with_a_risk_is_refused_until_the_risk_is_accepted() {
     let lab = Lab::start("risky-stack", 1, 0);
 
-    deploy(&lab, WITH_TWO_WRITERS, "").fails_with(&["--accept-risk two-writers"]);
+    let refused = deploy(&lab, WITH_TWO_WRITERS, "");
 
+    let text = refused.fails_with(&["risk two-writers", "keep one replica"]);
+    assert!(!text.contains("--accept-risk"), "{text}");
     assert_eq!(lab.drover("m1", "service ls -q").success(), "");
     deploy(&lab, WITH_TWO_WRITERS, "--accept-risk two-writers").prints(&["Stack shop converged"]);
 }

@@ -92,7 +92,7 @@ impl RiskOptions {
             }
         }
         let refused: Vec<ServiceRisk> = report.open.iter().filter(|risk| risk.is_new).cloned().collect();
-        ensure!(refused.is_empty(), ServiceRisk::refusal(&refused, |_| true));
+        ensure!(refused.is_empty(), ServiceRisk::refusal(&refused));
         Ok(report)
     }
 }

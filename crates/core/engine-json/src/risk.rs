@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::RiskFinding;
+use model::{Risk, RiskFinding};
 use serde::{Deserialize, Serialize};
 
 /// The response of `/drover/risks`.
@@ -50,9 +50,9 @@ impl ServiceRisk {
     }
 
     /// Returns the message of a command that changes nothing because of these risks.
-    pub fn refusal(risks: &[Self], can_accept: impl Fn(&Self) -> bool) -> String {
-        let names: BTreeSet<&str> =
-            risks.iter().filter(|risk| can_accept(risk)).map(|risk| risk.name.as_str()).collect();
+    pub fn refusal(risks: &[Self]) -> String {
+        let mut names: BTreeSet<&str> = risks.iter().map(|risk| risk.name.as_str()).collect();
+        names.retain(|name| name.parse::<Risk>().ok().is_none_or(Risk::is_acceptance_suggested));
         let mut lines = vec!["risks are refused, so nothing was changed:".to_owned()];
         lines.extend(risks.iter().map(Self::line));
         if !names.is_empty() {

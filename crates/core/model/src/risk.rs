@@ -124,6 +124,11 @@ impl Risk {
         names.map(|name| name.strip_suffix(ONCE).unwrap_or(name).parse()).collect()
     }
 
+    /// Returns `true` if messages suggest its acceptance. That of two writers would let a database run twice.
+    pub fn is_acceptance_suggested(self) -> bool {
+        self != Self::TwoWriters
+    }
+
     /// Returns `true` if each occurrence is the effect of one change, and says nothing about the next.
     pub fn is_of_change(self) -> bool {
         matches!(

@@ -83,9 +83,9 @@ test("a revision has the message and the commit of its release, and the reason o
 });
 
 test("the risks that an error advises are accepted in addition to those of the service", () => {
-  const risks = advisedRisks("accept the risk with --accept-risk host-path,two-writers, or try it with --accept-risk missing-image.");
+  const risks = advisedRisks("accept the risk with --accept-risk host-path,separate-copies, or try it with --accept-risk missing-image.");
 
-  assert.deepEqual(risks, ["host-path", "two-writers", "missing-image"]);
+  assert.deepEqual(risks, ["host-path", "separate-copies", "missing-image"]);
   assert.deepEqual(withAcceptances({ Labels: { "drover.accept_risks": "a" } }, ["b", "c"]).Labels, { "drover.accept_risks": "a,b,c" });
   assert.deepEqual(withAcceptances({}, []), {});
 });

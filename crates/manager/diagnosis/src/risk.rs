@@ -44,10 +44,11 @@ fn detected(service: &Service, group: &[OpenRisk]) -> Option<Detected> {
     let (OpenRisk { finding, is_new: _ }, others) = group.split_first()?;
     let (risk, name) = (finding.risk, &service.spec.name);
     // It has no command, since acceptance is not safe for everyone.
-    let remedy = Remedy::advice(format!(
-        "{}. If it is intended, update the service with --accept-risk {risk}",
-        finding.remedy
-    ));
+    let remedy = Remedy::advice(if risk.is_acceptance_suggested() {
+        format!("{}. If it is intended, update the service with --accept-risk {risk}", finding.remedy)
+    } else {
+        finding.remedy.clone()
+    });
     let cause = format!("risk {risk}: {}", finding.text);
     let detected = Detected::new(Kind::Risk, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.key(risk).evidence(others.iter().map(|other| other.finding.warning(name))))

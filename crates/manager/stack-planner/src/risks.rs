@@ -95,7 +95,7 @@ impl Planner<'_> {
         let mut refused = open.clone();
         refused.retain(|risk| risk.is_new);
         if !refused.is_empty() {
-            self.output.refusals.push(ServiceRisk::refusal(&refused, can_accept));
+            self.output.refusals.push(ServiceRisk::refusal(&refused));
         }
         for (service, report) in &mut reports {
             report

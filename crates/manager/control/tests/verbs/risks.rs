@@ -58,6 +58,7 @@ async fn cluster_refuses_only_new_risks_that_are_not_accepted() {
     let refused = cluster.control.create_service(new.clone()).await.unwrap_err();
 
     assert!(refused.message.contains("risk two-writers"), "{refused}");
+    assert!(!refused.message.contains("accept"), "{refused}");
     let mut labeled = new.clone();
     labeled.labels.insert(label::IMPORT_ID.name.into(), "a".into());
     cluster.control.create_service(labeled).await.unwrap_err();

@@ -55,12 +55,12 @@ pub fn check_risks(
     if refused.is_empty() {
         return Ok(recorded);
     }
-    let names = Risk::join(&names);
-    let text = format!(
-        "{}. Nothing was changed: make that edit, or accept the risk with --accept-risk {names} or the label {}={names}",
-        refused.join("; "),
-        label::ACCEPT_RISKS.name
-    );
+    let mut text = format!("{}. Nothing was changed: make that edit", refused.join("; "));
+    let names = Risk::join(names.iter().filter(|risk| risk.is_acceptance_suggested()));
+    if !names.is_empty() {
+        let label = label::ACCEPT_RISKS.name;
+        text = format!("{text}, or accept the risk with --accept-risk {names} or the label {label}={names}");
+    }
     Err(Error::Refused(text))
 }
 
