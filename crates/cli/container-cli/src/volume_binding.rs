@@ -117,14 +117,21 @@ fn print_messages(context: &mut Context, messages: Vec<String>) -> Result<()> {
 
 pub(crate) async fn move_volume(context: &mut Context, arguments: Move) -> Result<()> {
     let Move { volume, node, from } = arguments;
-    run_move(context, &volume, &node, from).await?;
+    run_move(context, &volume, &node, &[], from).await?;
     Ok(context.console.write_line(&volume)?)
 }
 
-/// Moves a volume to a node, and shows the progress.
-pub async fn run_move(context: &mut Context, volume: &str, node: &str, from: Option<String>) -> Result<()> {
-    let lines =
-        context.engine.post_lines(route(volume, "move", node, from).with_flag("progress", true)).await?;
+/// Moves a volume to a node, or else to the first fallback that accepts it, and shows the progress.
+pub async fn run_move(
+    context: &mut Context,
+    volume: &str,
+    node: &str,
+    fallbacks: &[String],
+    from: Option<String>,
+) -> Result<()> {
+    let request = route(volume, "move", node, from).with_flag("progress", true);
+    let request = fallbacks.iter().fold(request, |request, id| request.with("fallback", id.as_str()));
+    let lines = context.engine.post_lines(request).await?;
     operation::follow::<()>(&mut context.console, lines).await?;
     Ok(())
 }

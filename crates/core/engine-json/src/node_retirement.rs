@@ -28,6 +28,8 @@ pub struct VolumeMove {
     pub node: String,
     #[serde(rename = "NodeID")]
     pub node_id: String,
+    /// The ids of the destinations to try next, the best one first.
+    pub fallbacks: Vec<String>,
 }
 
 #[cfg(test)]
@@ -40,7 +42,7 @@ mod tests {
 
         assert_eq!(
             serde_json::to_string(&plan).unwrap(),
-            r#"{"Waiting":[],"Moves":[{"Volume":"","OtherVolumes":[],"Node":"","NodeID":""}],"Changes":[],"Losses":[],"Warnings":[]}"#
+            r#"{"Waiting":[],"Moves":[{"Volume":"","OtherVolumes":[],"Node":"","NodeID":"","Fallbacks":[]}],"Changes":[],"Losses":[],"Warnings":[]}"#
         );
     }
 }

@@ -117,12 +117,13 @@ components:
     VolumeMove:
       type: object
       description: The volumes that one move takes to another node.
-      required: [Volume, OtherVolumes, Node, NodeID]
+      required: [Volume, OtherVolumes, Node, NodeID, Fallbacks]
       properties:
         Volume: {type: string, description: The volume to name in the request.}
         OtherVolumes: {type: array, items: {type: string}, description: The other volumes of its replicas.}
         Node: {type: string, description: The name of the destination.}
         NodeID: {type: string, description: Its id.}
+        Fallbacks: {type: array, items: {type: string}, description: 'The ids of up to eight further destinations, for the parameter `fallback` of the move.'}
 
     Node:
       type: object

@@ -204,6 +204,7 @@ paths:
       parameters:
         - {name: node, in: query, required: true, schema: {type: string}, description: The destination.}
         - {name: from, in: query, schema: {type: string}, description: 'The source; by default, the node with the bound copy or the only one.'}
+        - {name: fallback, in: query, schema: {type: array, items: {type: string}}, description: 'Further destinations, tried in order while the move is refused before it has copied a volume.'}
         - {name: progress, in: query, schema: {type: boolean}, description: 'Respond at once, with lines of progress and then the outcome.'}
       responses:
         '200': {description: 'It was moved, with the other volumes of its replicas. With `progress`, the body has an `OperationLine` per line instead.'}

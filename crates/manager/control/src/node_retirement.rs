@@ -156,7 +156,8 @@ impl Retirement {
             }
         }
         let candidates = ranked_destinations(&self.view, self.source(), &group);
-        let Some(target) = candidates.iter().find(|node| !refusals.contains_key(&node.id)) else {
+        let mut accepting = candidates.iter().filter(|node| !refusals.contains_key(&node.id));
+        let Some(target) = accepting.next() else {
             let reason = candidates.first().map_or(NO_DESTINATION, |node| &refusals[&node.id]);
             self.plan.losses.push(format!("volume {name} cannot move: {reason}"));
             return Ok(());
@@ -168,6 +169,7 @@ impl Retirement {
             other_volumes: group.names.into_iter().filter(|other| other != name).collect(),
             node: target.name(),
             node_id: target.id.to_string(),
+            fallbacks: accepting.take(FALLBACKS_MAX).map(|node| node.id.to_string()).collect(),
         });
         self.apply(changes, now)
     }
@@ -202,6 +204,8 @@ impl Retirement {
     }
 }
 
+/// Each destination may take ten minutes to refuse an image.
+const FALLBACKS_MAX: usize = 8;
 const NO_DESTINATION: &str = "no other node is ready, active, and without a volume of this name";
 
 /// Returns the nodes that can receive the volumes, the best one first.
@@ -354,6 +358,29 @@ mod tests {
             ),
         ] {
             assert_lines_start_with(&parse(cluster), expected);
+        }
+    }
+
+    #[test]
+    fn move_has_up_to_eight_fallbacks_that_accept_it() {
+        let many: String = (0..10).map(|number| format!(" | node n{number}")).collect();
+        for (others, expected) in [("", 0), (" | node c | node d drain | node tiny", 1), (many.as_str(), 8)] {
+            let view = parse(&format!("node a volume=big | node b{others}"));
+            let space = RetirementSpace {
+                used_bytes: [("big".to_owned(), 40)].into(),
+                free_bytes: [(notation::node("tiny").id, 20)].into(),
+            };
+            let options = RetirementOptions {
+                drain_mode: DrainMode::Graceful,
+                standalone_volumes: BTreeMap::new(),
+                space,
+            };
+
+            let moves =
+                plan(&view, view.node(notation::node("a").id).unwrap(), &options, NOW).unwrap().plan.moves;
+
+            assert_eq!(moves[0].fallbacks.len(), expected, "{others}");
+            assert!(!moves[0].fallbacks.contains(&moves[0].node_id), "{others}");
         }
     }
 

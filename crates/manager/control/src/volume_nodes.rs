@@ -27,9 +27,15 @@ pub trait NodeVolumes: Send + Sync {
     /// Removes a stopped container, if it still exists.
     async fn remove_container(&self, node: NodeId, id: &str) -> Result<(), Error>;
 
-    /// Copies the images of the running containers of a volume to the target, so that their replacements start at once.
-    /// A failure is only reported as a step, because a task pulls the image that it lacks.
-    async fn prefetch_images(&self, _transfer: &CopyTransfer, _progress: CutoverProgress<'_>) {}
+    /// Gives the target the images of the running containers of a volume, unless it has them.
+    async fn ensure_images(
+        &self,
+        _name: &str,
+        _route: Transfer,
+        _progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Runs a round of a transfer. The error is `Unavailable` only if a node did not answer.
     async fn transfer(

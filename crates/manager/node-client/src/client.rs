@@ -145,7 +145,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(body: Incoming) -> Result<T, 
     decode(&read(body).await?)
 }
 
-async fn read(body: Incoming) -> Result<Bytes, Error> {
+pub(crate) async fn read(body: Incoming) -> Result<Bytes, Error> {
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
     Ok(body.map_err(|error| Error::InvalidResponse { reason: format::error_chain(&*error) })?.to_bytes())
 }

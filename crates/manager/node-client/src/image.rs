@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use axum::body::Body;
 use engine_json::{ImageSummary, Progress};
-use http::Method;
-use model::NodeId;
+use http::{Method, Request, StatusCode};
+use model::{NodeId, RegistryAuth};
 
-use crate::client::{encode, read_json};
+use crate::client::{decode, encode, read, read_json};
 use crate::{Error, NodeClient};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,7 +17,7 @@ impl NodeClient {
     pub async fn has_image(&self, node: NodeId, name: &str) -> Result<bool, Error> {
         match self.get_bytes(node, &format!("/images/{}/json", encode(name)), TIMEOUT).await {
             Ok(_) => Ok(true),
-            Err(Error::Refused { status: http::StatusCode::NOT_FOUND, .. }) => Ok(false),
+            Err(Error::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -27,6 +27,26 @@ impl NodeClient {
         let path = format!("/images/create?fromCluster={}", encode(id));
         let body = self.call(node, Method::POST, &path, Body::empty()).await?;
         read_json::<Progress>(body).await.map(drop)
+    }
+
+    /// Makes a node pull an image from its registry. The caller sets the deadline.
+    pub(crate) async fn pull(
+        &self,
+        node: NodeId,
+        name: &str,
+        auth: Option<&RegistryAuth>,
+    ) -> Result<(), Error> {
+        let mut request = Request::post(format!("/images/create?fromImage={}", encode(name)));
+        if let Some(auth) = auth {
+            request = request.header("x-registry-auth", auth.0.as_str());
+        }
+        let lines = read(self.call_with(node, request.body(Body::empty())).await?).await?;
+        let last = lines.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+        let message = decode::<Progress>(last)?.error;
+        if message.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Refused { status: StatusCode::INTERNAL_SERVER_ERROR, message })
     }
 
     /// Returns the ids of the images that a node has.

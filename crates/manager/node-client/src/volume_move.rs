@@ -16,15 +16,17 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::Method;
 use hyper::body::Incoming;
-use model::{Adoption, CutoverStep, NodeId, StandbyAction, VolumeId};
+use image_reference::Reference;
+use model::{Adoption, CutoverStep, NodeId, Platform, RegistryAuth, StandbyAction, VolumeId};
 use serde::de::DeserializeOwned;
+use store::View;
 
 use crate::client::encode;
 use crate::{NodeClient, VolumeTransfer};
 
 /// The deadline of requests whose duration does not depend on the size of a volume.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time after which a move continues without the images for a volume.
+/// The time after which a move is refused because the images for a volume have not arrived.
 const IMAGE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time after which the sizes of volumes count as unknown.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -72,15 +74,51 @@ impl VolumeClient {
         containers.retain(is_running);
         let copy = async {
             for container in containers {
-                if !self.0.has_image(route.target, &container.image_id).await? {
-                    progress(CutoverStep::new(name, "copying the image"));
-                    self.0.pull_from_cluster(route.target, &container.image_id).await?;
-                }
+                self.copy_image(&container, route, &|| progress(CutoverStep::new(name, "copying the image")))
+                    .await?;
             }
             Ok::<(), crate::Error>(())
         };
         let result = tokio::time::timeout(timeout, copy).await.unwrap_or(Err(crate::Error::Timeout(timeout)));
-        result.map_err(|error| self.call_error(route.target, &error))
+        result.map_err(|error| {
+            // A repetition of the move would exceed the deadline again.
+            let is_late = matches!(error, crate::Error::Timeout(limit) if limit == timeout);
+            let kind = if is_late { ErrorKind::FailedPrecondition } else { operation_kind(&error) };
+            self.error(route.target, kind, format!("the image for volume {name} was not copied: {error}"))
+        })
+    }
+
+    async fn copy_image(
+        &self,
+        container: &Summary,
+        route: Transfer,
+        report: &(dyn Fn() + Send + Sync),
+    ) -> Result<(), crate::Error> {
+        let (view, target) = (self.0.view()?, route.target);
+        let (image, credentials) = image_and_credentials(&view, container);
+        let is_pinned = Reference::parse_normalized(&image).is_ok_and(|it| it.digest().is_some());
+        let is_foreign = architecture(&view, route.source) != architecture(&view, target);
+        // The id is that of the image for the architecture of the source.
+        if self.0.has_image(target, if is_foreign { &image } else { &container.image_id }).await? {
+            return Ok(());
+        }
+        report();
+        let mut result = if is_foreign {
+            let message = format!("the node has another architecture: pull {image} there first");
+            Err(crate::Error::Refused { status: http::StatusCode::CONFLICT, message })
+        } else {
+            self.0.pull_from_cluster(target, &container.image_id).await
+        };
+        // In a registry, a name without a digest may mean another image.
+        if !is_pinned {
+            return result;
+        }
+        for index in 0..credentials.len().max(1) {
+            if result.is_err() {
+                result = self.0.pull(target, &image, credentials.get(index)).await;
+            }
+        }
+        result
     }
 
     /// Converts the error of a call to a node.
@@ -151,11 +189,13 @@ impl NodeVolumes for VolumeClient {
         }
     }
 
-    async fn prefetch_images(&self, transfer: &CopyTransfer, progress: CutoverProgress<'_>) {
-        if let Err(error) = self.copy_images(&transfer.name, transfer.route, IMAGE_TIMEOUT, progress).await {
-            let action = format!("the image was not copied, so the new task pulls it: {error}");
-            progress(CutoverStep::new(&transfer.name, &action));
-        }
+    async fn ensure_images(
+        &self,
+        name: &str,
+        route: Transfer,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        self.copy_images(name, route, IMAGE_TIMEOUT, progress).await
     }
 
     async fn transfer(
@@ -220,6 +260,24 @@ async fn with_progress<T>(
             return result;
         }
     }
+}
+
+/// Returns the image that the replacement of a container needs, and the credentials that its task would try.
+fn image_and_credentials(view: &View, container: &Summary) -> (String, Vec<RegistryAuth>) {
+    let task = container.labels.get(TASK_LABEL).and_then(|id| view.task(id.parse().ok()?));
+    let Some(template) = task.and_then(|task| view.template(task.template_id())) else {
+        return (container.image.clone(), Vec::new());
+    };
+    let (image, service) = (&template.task.container.image, view.service(template.source_service()));
+    let logins = view.registry_logins().iter();
+    let granted =
+        logins.filter(|login| service.is_some_and(|it| login.is_granted_to(it.requested_spec().stack())));
+    let credentials = model::choose_credentials(image, granted, template.registry_auth.as_ref());
+    (image.clone(), credentials.into_iter().cloned().collect())
+}
+
+fn architecture(view: &View, node: NodeId) -> Option<String> {
+    Some(Platform::canonical_architecture(&view.node(node)?.description.as_ref()?.platform.architecture))
 }
 
 fn is_running(container: &Summary) -> bool {

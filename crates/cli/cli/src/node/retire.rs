@@ -238,8 +238,8 @@ impl Retirement {
     async fn apply(&mut self, context: &mut Context, step: Step) -> Result<()> {
         let id = self.node.id.clone();
         match step {
-            Step::Move(VolumeMove { volume, node_id, .. }) => {
-                volume_binding::run_move(context, &volume, &node_id, Some(id)).await
+            Step::Move(VolumeMove { volume, node_id, fallbacks, .. }) => {
+                volume_binding::run_move(context, &volume, &node_id, &fallbacks, Some(id)).await
             }
             Step::Drain => {
                 let mut waiting = Vec::new();

@@ -19,18 +19,24 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
+    let fallbacks = query.all("fallback").to_vec();
     // It is completed even if the client disconnects, so that no leftover remains.
     if query.flag("progress") {
         return Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
             let report = |step: CutoverStep| reporter.report(to_progress(step));
             let state = || client_state(&app, &reporter, OnDisconnect::Continue);
-            move_and_wait(&control, &request, OperationClient { progress: &report, state: &state })
-                .await
-                .map_err(api_error)
+            move_and_wait(
+                &control,
+                &request,
+                &fallbacks,
+                OperationClient { progress: &report, state: &state },
+            )
+            .await
+            .map_err(api_error)
         }));
     }
     let client = OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
-    let moved = tokio::spawn(async move { move_and_wait(&control, &request, client).await });
+    let moved = tokio::spawn(async move { move_and_wait(&control, &request, &fallbacks, client).await });
     moved.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(api_error)?;
     Ok(respond::empty())
 }
@@ -39,9 +45,11 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
 async fn move_and_wait(
     control: &Control,
     request: &MoveRequest,
+    fallbacks: &[String],
     client: OperationClient<'_>,
 ) -> Result<(), Error> {
-    let (name, moved) = (&request.name, control.move_volume(request, client).await?);
+    let (name, moved) =
+        (&request.name, control.move_volume_with_fallbacks(request, fallbacks, client).await?);
     let started = control.wait_for_replicas(&moved, name, client.progress).await;
     started.map_err(|error| Error::new(error.kind, format!("volume {name} was moved, but {error}")))
 }

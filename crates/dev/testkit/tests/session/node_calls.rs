@@ -148,4 +148,31 @@ async fn copy_of_an_image_has_a_deadline_and_names_the_cause_of_a_failure() {
     assert_eq!(small, Ok(()));
     assert!(large.message.ends_with(": disk full"), "{large}");
     assert!(slow.message.ends_with("did not answer within 1 s"), "{slow}");
+    assert_eq!([large.kind, slow.kind], [ErrorKind::FailedPrecondition; 2]);
+}
+
+#[tokio::test]
+async fn pinned_image_is_pulled_by_name_if_its_copy_fails() {
+    let api = Router::new().fallback(async |uri: Uri| {
+        let query = uri.query().unwrap_or_default();
+        let name = if query.contains("public") { "public" } else { "private" };
+        let image = format!("{name}@sha256:{}", "a".repeat(64));
+        let body = match (uri.path(), query.starts_with("fromImage="), name) {
+            ("/containers/json", ..) => {
+                format!(r#"[{{"State": "running", "ImageID": "id", "Image": "{image}"}}]"#)
+            }
+            (_, true, "public") => "{}\r\n{}\r\n".to_owned(),
+            (_, true, _) => "{}\r\n{\"error\": \"denied\"}\r\n".to_owned(),
+            _ => return (StatusCode::NOT_FOUND, String::new()),
+        };
+        (StatusCode::OK, body)
+    });
+    let volumes = VolumeClient(start(api).await);
+    let route = Transfer { source: node_id("w1"), target: node_id("w1") };
+
+    let public = volumes.copy_images("public", route, TIMEOUT, &|_| {}).await;
+    let private = volumes.copy_images("private", route, TIMEOUT, &|_| {}).await.unwrap_err();
+
+    assert_eq!(public, Ok(()));
+    assert!(private.message.ends_with(": denied"), "{private}");
 }

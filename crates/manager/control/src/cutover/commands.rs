@@ -1,11 +1,11 @@
 //! `volume move`, `volume restore` and `volume revert`: each submits an operation, and waits for it and for its replicas.
 
-use model::{VolumeAction, VolumeOperation, VolumeRestore};
+use model::{CutoverStep, VolumeAction, VolumeOperation, VolumeRestore};
 use safety::node_name;
 use store::View;
 
 use super::{AwaitedReplicas, move_plan};
-use crate::{Control, Error, OperationClient, find};
+use crate::{ClientState, Control, Error, ErrorKind, OperationClient, find};
 
 /// The arguments of [`Control::move_volume`]. Nodes are given by name or id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,14 +44,37 @@ impl Control {
         request: &MoveRequest,
         client: OperationClient<'_>,
     ) -> Result<AwaitedReplicas, Error> {
+        self.move_volume_with_fallbacks(request, &[], client).await
+    }
+
+    /// Does the same, and tries further destinations as long as the move is refused before it has copied a volume.
+    pub async fn move_volume_with_fallbacks(
+        &self,
+        request: &MoveRequest,
+        fallbacks: &[String],
+        client: OperationClient<'_>,
+    ) -> Result<AwaitedReplicas, Error> {
         let MoveRequest { name, node, from } = request;
-        let before =
-            self.wait_for_operations(|it| it.volume_names().contains(&name.as_str()), client).await?;
-        let target = find::node(&before, node)?.id;
-        let source = move_plan::find_source(&before, name, from, target)?;
-        let action = VolumeAction::Move { name: name.clone(), source, target };
-        self.run_operations(vec![action], client).await?.check()?;
-        Ok(AwaitedReplicas::moved(&before, &self.view(), target))
+        let (mut node, mut fallbacks) = (node, fallbacks.iter());
+        loop {
+            let before =
+                self.wait_for_operations(|it| it.volume_names().contains(&name.as_str()), client).await?;
+            let target = find::node(&before, node)?.id;
+            let source = move_plan::find_source(&before, name, from, target)?;
+            let action = VolumeAction::Move { name: name.clone(), source, target };
+            let outcomes = self.run_operations(vec![action], client).await?;
+            let Err(error) = outcomes.check() else {
+                return Ok(AwaitedReplicas::moved(&before, &self.view(), target));
+            };
+            let is_refused = error.kind == ErrorKind::FailedPrecondition
+                && source != target
+                && outcomes.operations.iter().all(|it| it.attempt.is_none() && !it.is_cancelled);
+            let may_continue = is_refused && (client.state)() == ClientState::Waiting;
+            let Some(next) = fallbacks.next().filter(|_| may_continue) else { return Err(error) };
+            let next_name = find::node(&before, next)?.name();
+            (client.progress)(CutoverStep::new(name, &format!("{error}; trying node {next_name}")));
+            node = next;
+        }
     }
 
     /// Gives replicas the content of a backup or their former copies, and keeps the copies that they leave.

@@ -48,6 +48,8 @@ impl MoveSteps<'_> {
             MovePlan::Cutover(names) => {
                 let attempt = self.start(&view, names).await?;
                 self.precopy(&attempt).await?;
+                // The target may have evicted an image to make room for the volumes.
+                self.ensure_images(&attempt.replaced).await?;
                 self.remove_originals(&self.cut_over(attempt).await?).await
             }
         }
@@ -70,10 +72,10 @@ impl MoveSteps<'_> {
             }
             replaced.push(ReplacedCopy { name, node: source, id, generation, was_bound: false });
         }
-        let free_bytes = self.execution.nodes.space(target, &[]).await.free_bytes;
-        if let Some(reason) = move_plan::lack_of_room(view, target, needed_bytes, free_bytes) {
-            return Err(refusal(reason));
-        }
+        self.check_room(view, needed_bytes).await?;
+        self.ensure_images(&replaced).await?;
+        // The images may have taken the room.
+        self.check_room(view, needed_bytes).await?;
         let new_ids = replaced.iter().map(|copy| (copy.name.clone(), moved_id(&copy.name))).collect();
         let attempt = CutoverAttempt {
             id: random_id(),
@@ -84,6 +86,20 @@ impl MoveSteps<'_> {
         };
         self.execution.edit(|operation| operation.attempt = Some(attempt.clone())).await?;
         Ok(attempt)
+    }
+
+    async fn check_room(&self, view: &View, needed_bytes: u64) -> Result<(), Error> {
+        let free_bytes = self.execution.nodes.space(self.route.target, &[]).await.free_bytes;
+        let reason = move_plan::lack_of_room(view, self.route.target, needed_bytes, free_bytes);
+        reason.map_or(Ok(()), |reason| Err(refusal(reason)))
+    }
+
+    async fn ensure_images(&self, copies: &[ReplacedCopy]) -> Result<(), Error> {
+        let report = |step| self.execution.report(step);
+        for copy in copies {
+            self.execution.nodes.ensure_images(&copy.name, self.route, &report).await?;
+        }
+        Ok(())
     }
 
     async fn check_source(&self, view: &View, name: &str) -> Result<CopyStatus, Error> {
@@ -106,9 +122,6 @@ impl MoveSteps<'_> {
 
     async fn precopy(&self, attempt: &CutoverAttempt) -> Result<(), Error> {
         let (nodes, report) = (&self.execution.nodes, |step| self.execution.report(step));
-        for transfer in self.transfers(attempt) {
-            nodes.prefetch_images(&transfer, &report).await;
-        }
         for _ in 0..PRECOPY_ROUNDS {
             for transfer in self.transfers(attempt) {
                 nodes.transfer(&transfer, TransferRound::Precopy, &report).await?;

@@ -71,6 +71,27 @@ async fn fail(nodes: &Nodes, call: usize) {
 }
 
 #[tokio::test]
+async fn move_needs_the_image_and_falls_back_only_before_it_has_copied() {
+    for (target, rounds, fallbacks, expected) in [
+        ("b", 0, &[][..], "a=a db.1"),
+        ("b", 0, &["c".to_owned()], "c=a db.1"),
+        ("b", 2, &["c".to_owned()], "a=a db.1"),
+        ("small", 0, &["b".to_owned(), "c".to_owned()], "c=a db.1"),
+    ] {
+        let (nodes, _) = start("node a volume=data | node b | node c | node small").await;
+        nodes.place(1, "a").await;
+        *nodes.lacks_image.lock().unwrap() = Some((id("b"), rounds));
+
+        let moved =
+            nodes.cluster.control.move_volume_with_fallbacks(&request("a", target), fallbacks, CLIENT).await;
+
+        assert_eq!(nodes.describe(), expected, "{target} {rounds} {fallbacks:?}");
+        assert_eq!(moved.is_ok(), expected.starts_with('c'));
+        assert_eq!(nodes.calls.lock().unwrap().contains(&"export"), moved.is_ok());
+    }
+}
+
+#[tokio::test]
 async fn next_controller_finishes_a_move_from_any_step() {
     let mut moves = tokio::task::JoinSet::new();
     for call in 0..calls().await.len() {

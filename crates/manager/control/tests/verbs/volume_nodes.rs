@@ -7,6 +7,7 @@ use control::{
     BackupSource, CopyRemoval, CopyStatus, CopyTransfer, CutoverProgress, Error, ErrorKind, NewCopy,
     NodeVolumes, TransferRound, VolumeContainer,
 };
+use engine_json::container::VolumeSpace;
 use model::{
     CopyState, CutoverStep, Node, NodeId, NodeVolume, StandbyAction, TaskId, TaskVolume, VolumeBinding,
     VolumeId,
@@ -37,6 +38,10 @@ pub struct Nodes {
     pub fails_from: Mutex<Option<usize>>,
     /// The time until which a reader prevents removals.
     pub read_until: Mutex<Option<tokio::time::Instant>>,
+    /// The node that has no image after this number of precopy rounds.
+    pub lacks_image: Mutex<Option<(NodeId, usize)>>,
+    /// The nodes that have received the image. It fills the disk of the node `small`.
+    image_holders: Mutex<Vec<NodeId>>,
     pub paused: Notify,
     pub resume: Notify,
 }
@@ -56,6 +61,8 @@ impl Nodes {
             pause_at: Mutex::default(),
             fails_from: Mutex::default(),
             read_until: Mutex::default(),
+            lacks_image: Mutex::default(),
+            image_holders: Mutex::default(),
             paused: Notify::new(),
             resume: Notify::new(),
         };
@@ -168,6 +175,25 @@ impl Nodes {
 impl NodeVolumes for Nodes {
     async fn status(&self, node: NodeId, _name: &str) -> Result<Option<CopyStatus>, Error> {
         self.finish("status", self.copy_of(node).map(|(status, _)| status)).await
+    }
+
+    async fn space(&self, node: NodeId, _names: &[String]) -> VolumeSpace {
+        let is_full = node == id("small") && self.image_holders.lock().unwrap().contains(&node);
+        VolumeSpace { free_bytes: is_full.then_some(0), used_bytes: [(NAME.to_owned(), 1)].into() }
+    }
+
+    async fn ensure_images(
+        &self,
+        _: &str,
+        route: control::Transfer,
+        _: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        let rounds = self.calls.lock().unwrap().iter().filter(|call| **call == "precopy").count();
+        if *self.lacks_image.lock().unwrap() == Some((route.target, rounds)) {
+            return Err(Error::new(ErrorKind::FailedPrecondition, "no image"));
+        }
+        self.image_holders.lock().unwrap().push(route.target);
+        Ok(())
     }
 
     async fn containers(&self, _node: NodeId, _name: &str) -> Result<Vec<VolumeContainer>, Error> {
