@@ -15,10 +15,26 @@ from typing import Any
 # The changelog names these changes of the API. Empty both lists after a release.
 CHANGED_TESTS = [
     "test_manager_inspects_the_paths_of_a_worker",
+    "test_worker_leaves_manages_a_cluster_and_joins_again",
     "test_written_path_and_salt_outlive_the_services_of_a_stack",
 ]
 # Only those tests call them.
-UNTESTED_OPERATIONS = ["POST /drover/host-paths", "POST /drover/host-paths/node", "GET /drover/stacks/{name}/project"]
+UNTESTED_OPERATIONS = [
+    "POST /drover/host-paths",
+    "POST /drover/host-paths/node",
+    "GET /drover/stacks/{name}/project",
+    "GET /drover/nodes/{id}/retirement",
+    "POST /drover/nodes/{id}/leave",
+    "DELETE /nodes/{id}",
+    "POST /swarm/init",
+    "POST /swarm/join",
+    "POST /swarm/leave",
+    "GET /swarm/unlockkey",
+    "POST /drover/swarm/backup",
+    "POST /drover/swarm/restore",
+    "POST /drover/backups/restore-state",
+    "POST /drover/backups/restore",
+]
 
 
 class Loader(unittest.TestLoader):
