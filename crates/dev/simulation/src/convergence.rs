@@ -34,6 +34,7 @@ pub fn wait(
             clean_up_at += Duration::from_secs(1);
             operator::clean_up(cluster);
             volume::workload::clean_up(cluster);
+            volume::host_directory::clean_up(cluster);
         }
         check(cluster)?;
         condition(cluster)

@@ -133,6 +133,7 @@ impl FakeRuntime {
     pub fn power_off(&self) {
         self.state().containers.clear();
         volume::with(|volumes| volumes.host(self.host).power_off());
+        volume::with(|volumes| volumes.host_directories.power_off(self.host));
         self.change_backends(BTreeSet::clear);
     }
 
@@ -296,6 +297,26 @@ impl agent::Runtime for FakeRuntime {
 
     async fn mount_report(&self, task: TaskId) -> Option<model::MountReport> {
         volume::with(|volumes| volumes.host(self.host).mount_report(task))
+    }
+
+    async fn examine_host_directories(
+        &self,
+        assignment: &TaskAssignment,
+        last: Option<&model::MountReport>,
+    ) -> Vec<agent::DirectoryContents> {
+        volume::with(|volumes| volumes.host_directories.examine(self.host, assignment, last))
+    }
+
+    async fn wait_for_host_directories(
+        &self,
+        assignment: &TaskAssignment,
+        last: Option<&model::MountReport>,
+    ) -> Vec<agent::DirectoryContents> {
+        volume::host_directory::wait_for_change(self.host, assignment, last).await
+    }
+
+    async fn missing_directory(&self, assignment: &TaskAssignment) -> Option<String> {
+        volume::with(|volumes| volumes.host_directories.missing(self.host, assignment))
     }
 
     async fn volume_users(

@@ -101,6 +101,8 @@ enum Workload {
     Volumes,
     /// The same, with moves of running replicas
     Moves,
+    /// A replica that writes to a host directory, with drains, late disks and removed nodes
+    HostDirectory,
     /// Restores of files and dumps, while commands and daemons are killed
     Restores,
     /// Routes with certificates, backups, and rare operations such as the rotation of the CA
@@ -144,6 +146,7 @@ impl Workload {
             Self::Services => "services",
             Self::Volumes => "volumes",
             Self::Moves => "moves",
+            Self::HostDirectory => "host-directory",
             Self::Restores => "restores",
             Self::Controllers => "controllers",
             Self::Backups => "backups",

@@ -62,6 +62,10 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
             volume::workload::create_services(&mut cluster);
             run_with_faults(&mut cluster, operation_count, start_move_step)
         }
+        Workload::HostDirectory => {
+            volume::host_directory::create_service(&mut cluster);
+            run_with_faults(&mut cluster, operation_count, volume::host_directory::start_step)
+        }
         Workload::Restores => volume::restores::run(&mut cluster),
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),

@@ -4,6 +4,7 @@
 
 mod copies;
 pub mod faults;
+pub mod host_directory;
 mod invariants;
 pub mod node_calls;
 pub mod restores;
@@ -20,6 +21,7 @@ use tokio_stream::StreamExt;
 
 use crate::host::HostId;
 use copies::{Copies, User, Write};
+use host_directory::HostDirectories;
 use invariants::{AssignmentInterval, WriteHistory};
 
 thread_local! {
@@ -54,6 +56,7 @@ pub struct Volumes {
     pub has_clock_stepped: bool,
     /// The hosts whose volumes another host has changed, so that their daemons have work.
     pub changed_hosts: BTreeSet<HostId>,
+    pub host_directories: HostDirectories,
 }
 
 impl Volumes {
@@ -67,6 +70,9 @@ impl Volumes {
 
     /// Mounts the volumes of a task. Fails if the host lacks a copy that the task names.
     pub fn prepare(&mut self, host: HostId, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
+        if host_directory::is_mounted_by(assignment) {
+            return self.host_directories.prepare(host, assignment);
+        }
         let copies = self.host(host);
         for volume in &assignment.task.volumes {
             if volume.id.is_some_and(|id| !copies.change_standby(&volume.name, id, StandbyAction::Activate)) {
@@ -86,6 +92,7 @@ impl Volumes {
 
     /// Checks the invariants for a container that starts, and lets it write.
     pub fn start(&mut self, host: HostId, task: TaskId) {
+        self.start_on_directory(host, task);
         let Some(user) = self.host(host).users.get(&task).cloned() else { return };
         tracing::info!(container = user.container, "simulation: a container starts");
         self.check_start(host, task, &user);
@@ -95,6 +102,7 @@ impl Volumes {
 
     /// Lets a running container write for the last time.
     pub fn exit(&mut self, host: HostId, task: TaskId) {
+        self.host_directories.exit(host, task);
         let running = self.host(host).users.get(&task).filter(|user| user.is_running);
         let Some(user) = running.cloned() else { return };
         tracing::info!(container = user.container, "simulation: a container exits");

@@ -30,6 +30,11 @@ fn maintenance_keeps_its_invariants_in_fifty_seeds() {
 }
 
 #[test]
+fn host_directory_keeps_its_invariant_in_fifty_seeds() {
+    assert_seeds_pass(50, &["--model=cluster", "--workload=host-directory"]);
+}
+
+#[test]
 fn images_keep_their_invariants_in_twenty_seeds() {
     assert_seeds_pass(20, &["--model=cluster", "--workload=images"]);
 }

@@ -42,6 +42,11 @@ fn moves_of_running_replicas_lose_no_write() {
 }
 
 #[test]
+fn replica_starts_only_on_the_host_directory_with_its_data() {
+    assert_seeds_pass(2, &["--model=cluster", "--workload=host-directory", "--operations=24"]);
+}
+
+#[test]
 fn restores_are_complete_or_undone_and_delete_nothing() {
     assert_seeds_pass(1, &["--model=cluster", "--workload=restores"]);
 }

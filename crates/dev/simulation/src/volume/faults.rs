@@ -132,7 +132,7 @@ fn mount_late(cluster: &mut Cluster, id: HostId) {
     cluster.host(id).wake();
 }
 
-fn remove_by_force(cluster: &mut Cluster, id: HostId) {
+pub(super) fn remove_by_force(cluster: &mut Cluster, id: HostId) {
     let Some(node) = worker_node(cluster, id) else { return };
     operator::retire(cluster, node);
     let pause = cluster.millis(0..2000);

@@ -57,6 +57,7 @@ impl Volumes {
     pub fn observe_view(&mut self, view: &View) {
         let removed = self.forced_removals.extract_if(.., |node| view.node(*node).is_none());
         self.removed_nodes.extend(removed);
+        self.host_directories.observe_view(view);
     }
 
     /// Records that the daemon of a host does nothing until a time.
