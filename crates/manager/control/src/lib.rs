@@ -135,5 +135,5 @@ pub use volume_nodes::{
     CopyRemoval, CopyStatus, CopyTransfer, NodeVolumes, Transfer, TransferRound, VolumeContainer,
 };
 pub use volume_operation::{ClientState, OperationClient, Outcomes};
-pub use volume_removal::UsedVolume;
+pub use volume_removal::InUsePolicy;
 pub use waiting_edit::waiting_edit_warning;

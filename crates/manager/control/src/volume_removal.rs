@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What a removal does with a volume that a service uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UsedVolume {
+pub enum InUsePolicy {
     Refuse,
     Discard,
 }
@@ -66,7 +66,7 @@ impl Control {
         nodes: &dyn NodeVolumes,
         name: &str,
         node: NodeId,
-        used: UsedVolume,
+        used: InUsePolicy,
     ) -> Result<Option<String>, Error> {
         self.proposer.authorize(&self.view(), Operation::Administer("removes a volume"))?;
         self.remove_copy(nodes, name, node, used).await
@@ -93,7 +93,7 @@ impl Control {
                 result.errors.push(format!("{copy}: {error}"));
                 continue;
             }
-            match self.remove_copy(nodes, &name, node, UsedVolume::Refuse).await {
+            match self.remove_copy(nodes, &name, node, InUsePolicy::Refuse).await {
                 Ok(None) => result.removed.push(copy),
                 Ok(Some(warning)) => result.warnings.push(warning),
                 Err(error) if error.kind == ErrorKind::NotFound => {}
@@ -108,12 +108,12 @@ impl Control {
         nodes: &dyn NodeVolumes,
         name: &str,
         node: NodeId,
-        used: UsedVolume,
+        used: InUsePolicy,
     ) -> Result<Option<String>, Error> {
         let view = self.linearizable_view().await?;
         let (subject, host) = (model::describe_binding(name), node_name(&view, node));
         let check_unused = |view: &View| match volume_removal::users_of(view, name, node) {
-            Some(services) if used == UsedVolume::Refuse => Err(refusal(Volume::refusal(name, &services))),
+            Some(services) if used == InUsePolicy::Refuse => Err(refusal(Volume::refusal(name, &services))),
             Some(_) | None => Ok(()),
         };
         if !view.is_node_up(node) {

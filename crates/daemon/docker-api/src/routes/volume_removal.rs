@@ -1,6 +1,6 @@
 //! The removal of volumes: on this host, on the node that has a name, and of a whole stack.
 
-use control::{ErrorKind, UsedVolume};
+use control::{ErrorKind, InUsePolicy};
 use engine_json::container::{Volume, VolumesRemoved};
 use node_client::VolumeClient;
 
@@ -62,7 +62,7 @@ async fn remove_in_cluster(app: App, Name(name): Name, query: Query) -> RouteRes
     match found.filter(|node| Some(*node) != own) {
         None => remove_here(&app, &name, &query).await?,
         Some(node) => {
-            let used = if query.flag("discard") { UsedVolume::Discard } else { UsedVolume::Refuse };
+            let used = if query.flag("discard") { InUsePolicy::Discard } else { InUsePolicy::Refuse };
             match control.remove_volume(&nodes, &name, node, used).await {
                 Ok(warning) => result.warnings.extend(warning),
                 Err(error) if error.kind == ErrorKind::NotFound && query.flag("force") => {}

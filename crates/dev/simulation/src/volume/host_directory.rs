@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use agent::{DirectoryContents, RuntimeError, TaskAssignment};
-use control::UsedVolume;
+use control::InUsePolicy;
 use model::{
     Availability, EndCause, ErrorDetail, MountReport, NodeId, Role, TaskId, TaskState, TaskVolume, VolumeId,
 };
@@ -279,7 +279,7 @@ pub fn clean_up(cluster: &mut Cluster) {
     for node in bound.filter(is_removed) {
         with(|volumes| volumes.host_directories.discarded.insert(node));
         cluster.on_manager(move |control| async move {
-            let result = control.remove_volume(&NodeCalls, PATH, node, UsedVolume::Discard).await;
+            let result = control.remove_volume(&NodeCalls, PATH, node, InUsePolicy::Discard).await;
             log(&format!("discard {PATH} on {node}"), result);
         });
     }

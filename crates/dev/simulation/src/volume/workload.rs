@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use control::{BindRequest, ClientState, Control, MoveRequest, OperationClient, UsedVolume};
+use control::{BindRequest, ClientState, Control, InUsePolicy, MoveRequest, OperationClient};
 use model::{ImportOptions, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use node_client::NodeClient;
 use rand::Rng;
@@ -131,7 +131,7 @@ fn discard_removed_copies(cluster: &mut Cluster, view: &View, name: &'static str
             }
         });
         cluster.on_manager(move |control| async move {
-            let result = control.remove_volume(&NodeCalls, name, node, UsedVolume::Discard).await;
+            let result = control.remove_volume(&NodeCalls, name, node, InUsePolicy::Discard).await;
             log(&format!("discard {name} on {node}"), result);
         });
     }

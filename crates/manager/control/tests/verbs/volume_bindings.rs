@@ -1,6 +1,6 @@
 //! `volume bind`, and the removal of nodes with bound copies.
 
-use control::{BindRequest, Error, UsedVolume};
+use control::{BindRequest, Error, InUsePolicy};
 use model::CopyState;
 
 use crate::volume_nodes::{NAME, Nodes, id};
@@ -123,7 +123,7 @@ async fn removing_the_volume_discards_the_copy_of_a_removed_node() {
     control.remove_node("a", true).await.unwrap();
 
     let node = control.locate_volume(&nodes, NAME, "", None).await.unwrap().unwrap();
-    control.remove_volume(&nodes, NAME, node, UsedVolume::Refuse).await.unwrap();
+    control.remove_volume(&nodes, NAME, node, InUsePolicy::Refuse).await.unwrap();
 
     assert_eq!(nodes.binding(), None);
 }
