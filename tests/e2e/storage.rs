@@ -9,6 +9,7 @@ mod backup_recovery;
 mod backup_runs;
 pub mod backup_schedule;
 mod backup_volumes;
+mod base_backups;
 mod database_layouts;
 mod disk_space;
 mod host_directories;

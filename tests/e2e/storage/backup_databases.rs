@@ -76,7 +76,7 @@ impl Database {
     fn start(&self, lab: &Lab) {
         Client { lab, host: "w1", program: "drover" }.load(self.image);
         let create = "service create --detach --name db --no-resolve-image --constraint node.hostname==w1 \
-                      --stop-signal KILL --env MODE=load";
+                      --stop-signal KILL --env MODE=load --env POSTGRES_PASSWORD=test";
         self.run_script(lab, "m1", create, "data");
         let is_ready = format!("exec db.1 ls {}/ready", self.directory);
         eventually("the tables exist", || lab.drover("m1", &is_ready).into_result());

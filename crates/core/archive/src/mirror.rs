@@ -10,7 +10,9 @@ mod tracker;
 
 pub use local_copy::LocalCopy;
 pub use stream::{Receiver, Sender};
-pub use tracker::{Content, Destination, Pass, Summary, Tracker, Writers, settled_fingerprint, survey};
+pub use tracker::{
+    Content, Destination, Exclusion, Pass, Summary, Tracker, Writers, settled_fingerprint, survey,
+};
 
 /// Is called for each file with 0, and for each block with its length. An error ends the pass as [`crate::Error::Write`].
 pub type Progress<'a> = &'a dyn Fn(u64) -> std::io::Result<()>;

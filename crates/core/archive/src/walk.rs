@@ -44,14 +44,26 @@ pub(crate) fn walk(
     crosses_mounts: bool,
     visit: &mut Visit<'_>,
 ) -> Result<(), Error> {
+    walk_except(top, display_root, crosses_mounts, &|_, _| false, visit)
+}
+
+/// Like [`walk`], without the entries for whose path and status `is_excluded` holds, and without their contents.
+pub(crate) fn walk_except(
+    top: &DirectoryEntry,
+    display_root: &Path,
+    crosses_mounts: bool,
+    is_excluded: &dyn Fn(&[u8], &FileStat) -> bool,
+    visit: &mut Visit<'_>,
+) -> Result<(), Error> {
     let stat = top.stat().map_err(Error::from_errno("look at", display_root))?;
-    let mut walk = Walk { display_root, crosses_mounts, first_paths: HashMap::new(), visit };
+    let mut walk = Walk { display_root, crosses_mounts, is_excluded, first_paths: HashMap::new(), visit };
     walk.visit_entry(&top.parent, &top.name, &mut Vec::new(), &stat, 0)
 }
 
 struct Walk<'v, 'w> {
     display_root: &'v Path,
     crosses_mounts: bool,
+    is_excluded: &'v dyn Fn(&[u8], &FileStat) -> bool,
     /// The first path of each file with several hard links, by device and inode number.
     first_paths: HashMap<(u64, u64), Vec<u8>>,
     visit: &'v mut Visit<'w>,
@@ -115,6 +127,7 @@ impl Walk<'_, '_> {
             path.extend_from_slice(name.as_bytes());
             let flags = AtFlags::AT_SYMLINK_NOFOLLOW;
             let result = match fstatat(&directory, name.as_os_str(), flags) {
+                Ok(stat) if (self.is_excluded)(path, &stat) => Ok(()),
                 Ok(stat) => self.visit_entry(&directory, &name, path, &stat, depth + 1),
                 Err(Errno::ENOENT) => Ok(()),
                 Err(errno) => Err(Error::from_errno("look at", &self.display_path(path))(errno)),

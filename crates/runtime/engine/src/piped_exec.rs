@@ -18,7 +18,12 @@ pub struct PipedExec {
     engine: Engine,
     container: ContainerId,
     id: String,
-    output: OwnedReadHalf,
+    output: Output,
+}
+
+/// The multiplexed standard output and error of a process.
+pub(crate) struct Output {
+    stream: OwnedReadHalf,
     buffer: Vec<u8>,
     errors: Vec<u8>,
 }
@@ -43,26 +48,37 @@ impl Engine {
         };
         let process = process_spec(&self.containers().spec(&container)?, &body);
         let (output, input) = self.containers().exec(&container, &id, &process).await?.into_split();
-        Ok((
-            PipedExec { engine: self.clone(), container, id, output, buffer: Vec::new(), errors: Vec::new() },
-            input,
-        ))
+        Ok((PipedExec { engine: self.clone(), container, id, output: Output::new(output) }, input))
     }
 }
 
 impl PipedExec {
     /// Returns the next part of standard output. `None` means that it is complete, and that the exit status is 0.
     pub async fn read(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        let chunk = self.output.read().await;
+        if !matches!(chunk, Ok(Some(_))) {
+            // A process that leaves input unread resets the connection, and its status says why.
+            self.output.check_exit(self.engine.containers().exec_wait(&self.container, &self.id).await?)?;
+        }
+        chunk
+    }
+}
+
+impl Output {
+    pub(crate) fn new(stream: OwnedReadHalf) -> Self {
+        Self { stream, buffer: Vec::new(), errors: Vec::new() }
+    }
+
+    /// Returns the next part of standard output, or `None` at its end. It can be cancelled.
+    pub(crate) async fn read(&mut self) -> Result<Option<Vec<u8>>, Error> {
         loop {
             let frame = Frame::decode(&self.buffer).map_err(|error| Error::internal(&error))?;
             let Some((Frame { channel, payload }, end)) = frame else {
                 self.buffer.reserve(READ_BYTES);
-                match self.output.read_buf(&mut self.buffer).await {
-                    Ok(0) => return self.check_exit().await.map(|()| None),
-                    Ok(_) => continue,
-                    // A process that leaves input unread resets the connection, and its status says why.
-                    Err(error) => return self.check_exit().await.and(Err(error.into())),
+                if self.stream.read_buf(&mut self.buffer).await? == 0 {
+                    return Ok(None);
                 }
+                continue;
             };
             let payload = payload.to_vec();
             self.buffer.drain(..end);
@@ -75,8 +91,8 @@ impl PipedExec {
         }
     }
 
-    async fn check_exit(&self) -> Result<(), Error> {
-        let code = self.engine.containers().exec_wait(&self.container, &self.id).await?;
+    /// Fails for another exit status than 0, with the end of standard error.
+    pub(crate) fn check_exit(&self, code: i32) -> Result<(), Error> {
         let errors = String::from_utf8_lossy(&self.errors).replace(char::is_control, " ");
         match (code, errors.trim()) {
             (0, _) if self.buffer.is_empty() => Ok(()),

@@ -42,6 +42,7 @@ impl Engine {
         engine.docker_directory().reconcile(&records);
         let recorded = records.iter().chain(unreadable.iter().map(|found| &found.record));
         let known_ids: BTreeSet<ContainerId> = recorded.map(|record| record.id.clone()).collect();
+        engine.remove_former_helpers().await;
         engine.recover_unrecorded(&known_ids).await;
         let (mut entries, mut interrupted) = (Vec::new(), Vec::new());
         for record in records {

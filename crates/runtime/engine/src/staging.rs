@@ -1,4 +1,5 @@
 //! Copies volumes as they are at one instant: first while they are in use, then their changes during a freeze.
+//! PostgreSQL copies its data directory itself, before all other files, and needs no freeze for that.
 //!
 //! An asynchronous write that is in flight during the freeze has not been acknowledged. The copy has any part of it, as
 //! the disk would after a power failure.
@@ -16,8 +17,12 @@ use volume::{Reading, StagingCopy, VolumeId};
 use crate::engine::run_blocking;
 use crate::slot_volumes::may_have_moved_to;
 use crate::table::ContainerEntry;
-use crate::{Engine, Error};
+use crate::{Engine, Error, postgres};
 
+/// Without a slot, the server keeps only recent log for a slow copy, and cannot take it for a synchronous standby.
+const BASE_BACKUP: &[&str] =
+    &["--pgdata", postgres::OUTPUT, "--checkpoint=fast", "--no-slot", "--no-sync", "--no-manifest"];
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 3;
 /// The age of a ctime below which a file stays dirty.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
@@ -111,8 +116,15 @@ impl Engine {
             SharedCopies { list: Mutex::default(), copied_bytes, is_cancelled: AtomicBool::new(false) };
         let copies = Copies(Arc::new(shared));
         for StagingSource { name, id, unchanged_since } in sources {
-            let reading = self.read_volume(name, id).await?;
+            let reading = self.read_volume(name.clone(), id).await?;
+            let server = self.find_postgres(&name, reading.path()).await;
             copies.0.lock().push(StagingCopy::new(reading, unchanged_since));
+            if let Some(server) = server.filter(|server| server.is_supported)
+                && let Err(error) = self.take_base_backup(&server, &copies).await
+            {
+                tracing::warn!(volume = name, %error, "PostgreSQL made no base backup, and is paused for its copy");
+                copies.with_last(StagingCopy::take_back).await;
+            }
         }
         let (start, settle_time) = (SystemTime::now(), self.settle_time(&names).await);
         copies.precopy(settle_time).await?;
@@ -122,8 +134,13 @@ impl Engine {
         }
         let mut attempt = 1;
         loop {
+            let (instant, before) = (SystemTime::now(), copies.fingerprints());
             copies.precopy(settle_time).await?;
-            match self.copy_frozen(&names, &copies, max_pause).await {
+            let changing = copies.volumes_to_freeze(&names, &before);
+            if changing.is_empty() {
+                return Ok(copies.finish(names, instant, Duration::ZERO));
+            }
+            match self.copy_frozen(&changing, &copies, max_pause).await {
                 Ok((instant, pause)) => return Ok(copies.finish(names, instant, pause)),
                 Err(FreezeFailure::Copy(error)) => return Err(error),
                 Err(failure) if attempt == ATTEMPTS => {
@@ -137,6 +154,26 @@ impl Engine {
             attempt += 1;
             sleep(SETTLE_TIME).await;
         }
+    }
+
+    /// Lets a server write its data directory to the last of the copies.
+    async fn take_base_backup(&self, server: &postgres::Server, copies: &Copies) -> Result<(), Error> {
+        let (part, owner) = (volume::postgres_files(&server.directory), server.owner);
+        let Some(path) = copies.with_last(move |copy| copy.delegate(part, owner)).await? else {
+            return Ok(());
+        };
+        let mut helper =
+            self.start_postgres_client(server, "pg_basebackup", BASE_BACKUP, Some(&path)).await?;
+        let result = loop {
+            if let Ok(result) = timeout(SPACE_CHECK_INTERVAL, helper.wait()).await {
+                break result;
+            }
+            if let Err(error) = volume::check_space(&path, 1, 1) {
+                break Err(error.into());
+            }
+        };
+        helper.kill().await;
+        result
     }
 
     /// Begins to read a volume or a host path. With `id`, it must be that copy.
@@ -246,6 +283,35 @@ impl Engine {
 }
 
 impl Copies {
+    async fn with_last<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut StagingCopy) -> T + Send + 'static,
+    ) -> T {
+        let shared = self.0.clone();
+        run_blocking(move || work(shared.lock().last_mut().expect("a copy has been added"))).await
+    }
+
+    fn fingerprints(&self) -> Vec<Option<u64>> {
+        self.0.lock().iter().map(|copy| copy.summary().fingerprint).collect()
+    }
+
+    /// Returns no volume if none has changed since the pass with these fingerprints. A base backup beside unchanged files
+    /// is complete in any case.
+    fn volumes_to_freeze(&self, names: &[String], before: &[Option<u64>]) -> Vec<String> {
+        let (mut incomplete, mut has_changed) = (Vec::new(), false);
+        for ((copy, name), before) in self.0.lock().iter_mut().zip(names).zip(before) {
+            let is_unchanged = before.is_some() && copy.summary().fingerprint == *before;
+            if is_unchanged && copy.has_exclusion() {
+                copy.complete();
+            }
+            if !copy.is_complete() {
+                incomplete.push(name.clone());
+                has_changed |= !is_unchanged;
+            }
+        }
+        if has_changed { incomplete } else { Vec::new() }
+    }
+
     async fn precopy(&self, settle_time: Duration) -> Result<(), volume::Error> {
         let shared = self.0.clone();
         run_blocking(move || shared.update(None, settle_time)).await

@@ -72,6 +72,7 @@ impl Engine {
         };
         let sent_signal = signal.or_else(|| stop_signal(entry)).unwrap_or(Signal::TERM);
         self.publish_event(entry, Action::Kill, [("signal", sent_signal.number().to_string())]);
+        self.stop_helpers(entry.id.as_str(), Duration::ZERO).await;
         self.containers().stop(&entry.id, signal, stop_timeout(timeout.or(container_timeout))).await?;
         self.wait_for_exit(entry).await;
         self.publish_event(entry, Action::Stop, []);

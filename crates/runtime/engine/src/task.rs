@@ -282,6 +282,8 @@ impl Engine {
         if let (Ok(entry), Some(deadline)) = (self.entry(id), now.checked_add(grace)) {
             grace = grace.min(entry.stop_deadline.get_or_init(|| deadline).saturating_duration_since(now));
         }
+        // A server waits for its replication clients before it exits.
+        self.stop_helpers(id.as_str(), Duration::ZERO).await;
         // The stop signal is part of the container's configuration.
         Ok(self.containers().stop(id, None, grace).await?)
     }

@@ -3,10 +3,11 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 
 use archive::Root;
-use archive::mirror::{LocalCopy, Pass, Summary, Tracker, Writers, survey};
+use archive::mirror::{Exclusion, LocalCopy, Pass, Summary, Tracker, Writers, survey};
 
 use crate::disk::StagingDir;
 use crate::{Error, Reading};
@@ -22,6 +23,8 @@ pub struct StagingCopy {
     directory: Option<StagingDir>,
     tracker: Tracker,
     summary: Summary,
+    has_exclusion: bool,
+    is_complete: bool,
 }
 
 impl StagingCopy {
@@ -32,11 +35,62 @@ impl StagingCopy {
             directory: None,
             tracker: Tracker::default(),
             summary: Summary::default(),
+            has_exclusion: false,
+            is_complete: false,
         }
+    }
+
+    /// Leaves a part of the volume to another program, and returns the empty directory that it has to fill as this user
+    /// and group. Returns `None` if the volume is unchanged, which completes the copy.
+    pub fn delegate(&mut self, part: Exclusion, (uid, gid): (u32, u32)) -> Result<Option<PathBuf>, Error> {
+        self.summary =
+            survey(&self.source.root()?, &|_| Ok(())).map_err(|it| copy_error(&self.source.name, it))?;
+        if self.is_unchanged() {
+            self.complete();
+            return Ok(None);
+        }
+        let path = self.create_directory(false)?.join(&part.directory);
+        let created = std::fs::create_dir_all(&path).and_then(|()| chown(&path, Some(uid), Some(gid)));
+        created.map_err(Error::file("create", &path))?;
+        (self.tracker, self.has_exclusion) = (Tracker::excluding(Some(part)), true);
+        Ok(Some(path))
+    }
+
+    /// Undoes [`Self::delegate`], and deletes what the other program has written.
+    pub fn take_back(&mut self) {
+        (self.directory, self.tracker, self.has_exclusion) = (None, Tracker::default(), false);
+    }
+
+    pub fn has_exclusion(&self) -> bool {
+        self.has_exclusion
+    }
+
+    /// Lets all further passes leave the copy as it is.
+    pub fn complete(&mut self) {
+        self.is_complete = true;
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    fn is_unchanged(&self) -> bool {
+        self.unchanged_since.is_some() && self.fingerprint() == self.unchanged_since
+    }
+
+    fn create_directory(&mut self, may_clone: bool) -> Result<PathBuf, Error> {
+        let directory = self.source.volumes.disk.staging_dir()?;
+        let bytes = if may_clone && can_clone(&directory) { 0 } else { self.summary.allocated_bytes };
+        check_space(&directory.data(), bytes, self.summary.entries)
+            .map_err(|error| copy_error(&self.source.name, archive::Error::Write(error)))?;
+        Ok(self.directory.insert(directory).data())
     }
 
     /// Brings the copy up to date. Fails before it would cause disk pressure.
     pub fn update(&mut self, pass: Pass<'_>) -> Result<(), Error> {
+        if self.is_complete {
+            return Ok(());
+        }
         if self.source.path().is_file() {
             return self.update_file(pass);
         }
@@ -46,14 +100,10 @@ impl StagingCopy {
             Some(path) => path,
             None => {
                 self.summary = survey(&root, pass.progress).map_err(to_error)?;
-                if self.unchanged_since.is_some() && self.fingerprint() == self.unchanged_since {
+                if self.is_unchanged() {
                     return Ok(());
                 }
-                let directory = self.source.volumes.disk.staging_dir()?;
-                let bytes = if can_clone(&directory) { 0 } else { self.summary.allocated_bytes };
-                check_space(&directory.data(), bytes, self.summary.entries)
-                    .map_err(|error| to_error(archive::Error::Write(error)))?;
-                self.directory.insert(directory).data()
+                self.create_directory(true)?
             }
         };
         let mut copy = LocalCopy(Root::open_volume(&path).map_err(to_error)?);
@@ -98,7 +148,7 @@ impl StagingCopy {
 
     /// Returns the value by which a later copy recognizes that the volume still equals this one.
     pub fn fingerprint(&self) -> Option<String> {
-        self.summary.fingerprint.map(fingerprint_text)
+        self.summary.fingerprint.filter(|_| !self.has_exclusion).map(fingerprint_text)
     }
 }
 
@@ -123,7 +173,8 @@ pub(crate) fn space_monitor(directory: PathBuf) -> impl Fn(u64) -> io::Result<()
     }
 }
 
-pub(crate) fn check_space(directory: &Path, bytes: u64, files: u64) -> io::Result<()> {
+/// Fails if that many bytes and files would cause disk pressure.
+pub fn check_space(directory: &Path, bytes: u64, files: u64) -> io::Result<()> {
     let (space, inodes) = disk_space::headroom(directory)?;
     let reason = if space.total > 0 && space.free < bytes {
         format!("at least {} MiB more are needed", (bytes - space.free).div_ceil(1 << 20))

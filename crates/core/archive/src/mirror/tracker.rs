@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::stat::FileStat;
@@ -13,7 +13,7 @@ use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
 use nix::unistd::syncfs;
 
 use super::Progress;
-use crate::walk::{VisitedFile, walk};
+use crate::walk::{VisitedFile, walk, walk_except};
 use crate::{Entry, EntryKind, Error, Root, platform};
 
 /// Whether the tree can change during a pass.
@@ -31,6 +31,23 @@ pub struct Pass<'a> {
     /// The longest time from the update of a ctime to the end of that write, plus the resolution of the ctime.
     pub settle_time: Duration,
     pub progress: Progress<'a>,
+}
+
+/// The entries of a directory that another program copies, unless they are symbolic links.
+#[derive(Debug, Clone)]
+pub struct Exclusion {
+    /// Relative to the top of the tree.
+    pub directory: PathBuf,
+    pub names: &'static [&'static str],
+}
+
+impl Exclusion {
+    fn covers(&self, path: &[u8], stat: &FileStat) -> bool {
+        let path = Path::new(OsStr::from_bytes(path));
+        path.parent() == Some(&self.directory)
+            && self.names.iter().any(|name| path.ends_with(name))
+            && EntryKind::from_stat(stat) != Some(EntryKind::Symlink)
+    }
 }
 
 /// What the destination has of a regular file.
@@ -173,9 +190,14 @@ impl DestinationEntry {
 pub struct Tracker {
     copied: BTreeMap<Vec<u8>, DestinationEntry>,
     pub(super) passes: u64,
+    exclusion: Option<Exclusion>,
 }
 
 impl Tracker {
+    pub fn excluding(exclusion: Option<Exclusion>) -> Self {
+        Self { exclusion, ..Self::default() }
+    }
+
     /// Updates the destination. After an error, only a [`super::LocalCopy`] that [`Progress`] has interrupted can be
     /// updated again.
     pub fn update(
@@ -186,7 +208,10 @@ impl Tracker {
     ) -> Result<Summary, Error> {
         self.passes += 1;
         let (mut summary, mut has_copy_failed, top) = (Summary::new(), false, Path::new("/"));
-        let walked = walk(&root.locate(top)?, top, true, &mut |visited| {
+        let exclusion = self.exclusion.clone();
+        let is_excluded =
+            |path: &[u8], stat: &FileStat| exclusion.as_ref().is_some_and(|it| it.covers(path, stat));
+        let walked = walk_except(&root.locate(top)?, top, true, &is_excluded, &mut |visited| {
             (pass.progress)(0).map_err(Error::Write)?;
             let Some(stamp) = Stamp::of(visited) else { return Ok(()) };
             summary.add(visited, stamp);
