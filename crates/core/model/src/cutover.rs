@@ -54,16 +54,16 @@ impl Cutover {
     }
 }
 
-/// Returns the name of a standby copy: one that a node keeps beside the volume `name`, before or after a restore.
-pub fn standby_name(name: &str, id: VolumeId) -> String {
+/// Returns the name of an inactive copy: one that a node keeps beside the volume `name`, before or after a restore.
+pub fn inactive_name(name: &str, id: VolumeId) -> String {
     format!("{name}.copy-{:.12}", id.to_string().as_str())
 }
 
-/// Returns the name of the volume of a standby copy, and an id that gives the same name of a standby copy.
-pub fn parse_standby_name(standby: &str) -> Option<(&str, VolumeId)> {
-    let (name, prefix) = standby.rsplit_once(".copy-")?;
+/// Returns the name of the volume of an inactive copy, and an id that gives the same name of an inactive copy.
+pub fn parse_inactive_name(inactive: &str) -> Option<(&str, VolumeId)> {
+    let (name, prefix) = inactive.rsplit_once(".copy-")?;
     let id = format!("{prefix:0<25}").parse().ok()?;
-    (standby_name(name, id) == standby).then_some((name, id))
+    (inactive_name(name, id) == inactive).then_some((name, id))
 }
 
 /// Returns the id that a host directory gets when the copy with this id replaces it. It has no id of its own.
@@ -71,24 +71,24 @@ pub fn replaced_id(id: VolumeId) -> VolumeId {
     VolumeId::from_bits(!id.bits())
 }
 
-/// Returns the standby name that a host directory gets when the copy with this id replaces it.
+/// Returns the inactive name that a host directory gets when the copy with this id replaces it.
 pub fn replaced_path(path: &str, id: VolumeId) -> String {
-    standby_name(path, replaced_id(id))
+    inactive_name(path, replaced_id(id))
 }
 
-/// A request to a node about a standby copy.
+/// A request to a node about an inactive copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
-pub enum StandbyAction {
+pub enum CopyAction {
     /// Fails unless the copy can be activated now.
     Check,
-    /// Gives the copy the name of the volume. The one with that name becomes a standby copy.
+    /// Gives the copy the name of the volume. The one with that name becomes an inactive copy.
     Activate,
-    /// Turns the volume into a standby copy. For a host directory, removes the standby copy unless it was activated.
+    /// Turns the volume into an inactive copy. For a host directory, removes the inactive copy unless it was activated.
     Deactivate,
 }
 
-impl StandbyAction {
+impl CopyAction {
     /// All actions.
     pub const ALL: [Self; 3] = [Self::Check, Self::Activate, Self::Deactivate];
 

@@ -108,8 +108,8 @@ pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use container_id::{container_id, is_usable_as_hostname};
 pub use cutover::{
-    Cutover, CutoverPhase, FormerCopy, StandbyAction, parse_standby_name, replaced_id, replaced_path,
-    standby_name,
+    CopyAction, Cutover, CutoverPhase, FormerCopy, inactive_name, parse_inactive_name, replaced_id,
+    replaced_path,
 };
 pub use daemon_ports::DaemonPorts;
 pub use deployment_record::{DeployedFile, DeploymentRecord, StackBuild, StackInput, StackOrigin};

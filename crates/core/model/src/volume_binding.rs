@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Adoption, Cutover, Meta, Node, NodeId, TaskId, Timestamp, VolumeBindingId, VolumeId, standby_name,
+    Adoption, Cutover, Meta, Node, NodeId, TaskId, Timestamp, VolumeBindingId, VolumeId, inactive_name,
 };
 
 /// Slots by the name of their service. All tasks of a job count as slot 0.
@@ -49,7 +49,7 @@ pub struct PastRestore {
     pub at: Timestamp,
     /// The time of which it has brought back the data.
     pub saved_at: Timestamp,
-    /// The [standby name](standby_name) of the copy that it has replaced, if there was one.
+    /// The [inactive name](inactive_name) of the copy that it has replaced, if there was one.
     pub former_copy: String,
 }
 
@@ -164,12 +164,12 @@ pub struct BoundCopy {
 }
 
 impl BoundCopy {
-    /// Returns `true` if the node had the volume, and now reports none or another one of this name. A standby copy is
+    /// Returns `true` if the node had the volume, and now reports none or another one of this name. An inactive copy is
     /// not lost: the node activates it for the first task. Nodes check a host directory when a task needs it.
     pub fn is_lost(&self, name: &str, node: &Node) -> bool {
         let Some(id) = self.state.id().filter(|_| !crate::is_host_directory(name)) else { return false };
         node.volume(name).is_none_or(|volume| volume.id.is_some_and(|reported| reported != id))
-            && node.volume(&standby_name(name, id)).is_none_or(|standby| standby.id != Some(id))
+            && node.volume(&inactive_name(name, id)).is_none_or(|inactive| inactive.id != Some(id))
     }
 
     /// Returns the names of the replicas, such as `db.1`.

@@ -35,7 +35,7 @@ pub(crate) async fn labels(volume: &SaveVolume) -> Result<BTreeMap<String, Strin
 }
 
 impl NodeBackups {
-    /// Creates the standby copy of a host path.
+    /// Creates the inactive copy of a host path.
     pub(crate) async fn restore_host_path(
         &self,
         request: RestoreVolume,

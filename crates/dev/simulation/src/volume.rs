@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use agent::{RuntimeError, TaskAssignment};
-use model::{NodeId, StandbyAction, TaskId};
+use model::{CopyAction, NodeId, TaskId};
 use node_client::Archive;
 use tokio_stream::StreamExt;
 
@@ -75,7 +75,7 @@ impl Volumes {
         }
         let copies = self.host(host);
         for volume in &assignment.task.volumes {
-            if volume.id.is_some_and(|id| !copies.change_standby(&volume.name, id, StandbyAction::Activate)) {
+            if volume.id.is_some_and(|id| !copies.change_copy(&volume.name, id, CopyAction::Activate)) {
                 return Err(RuntimeError::new(format!(
                     "the bound copy of volume {} is missing",
                     volume.name

@@ -223,7 +223,7 @@ fn ranked_destinations<'a>(view: &'a View, source: &Node, group: &Group) -> Vec<
     let stack = group.names.first().and_then(|name| source.volume(name)?.stack());
     let is_related = |volume: &&NodeVolume| group.replicas.is_empty() && volume.stack() == stack;
     // A former copy follows its volume, so that one `volume revert` finds all copies of a restore.
-    let original = group.names.first().and_then(|name| model::parse_standby_name(name));
+    let original = group.names.first().and_then(|name| model::parse_inactive_name(name));
     let mut nodes: Vec<&Node> = view.nodes().map(|node| &**node).filter(accepts).collect();
     nodes.sort_by_cached_key(|node| {
         let volumes = || node.description.iter().flat_map(|description| description.volumes.local());

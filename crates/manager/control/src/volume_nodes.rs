@@ -1,7 +1,7 @@
 //! The calls to nodes with which a manager moves, restores and binds volumes.
 
 use engine_json::container::VolumeSpace;
-use model::{Adoption, NodeId, StandbyAction, TaskId, VolumeId};
+use model::{Adoption, CopyAction, NodeId, TaskId, VolumeId};
 
 use crate::{CutoverProgress, Error};
 
@@ -52,12 +52,12 @@ pub trait NodeVolumes: Send + Sync {
     async fn adopt(&self, node: NodeId, name: &str, id: VolumeId, adoption: &Adoption) -> Result<(), Error>;
 
     /// Applies an action to the copy of a volume with this id.
-    async fn change_standby(
+    async fn change_copy(
         &self,
         node: NodeId,
         name: &str,
         id: VolumeId,
-        action: StandbyAction,
+        action: CopyAction,
     ) -> Result<(), Error>;
 
     /// Removes a copy if it has this id and generation, and no container mounts it.

@@ -87,7 +87,7 @@ impl Control {
                 result.warnings.push(format!("volume {copy} is kept, because it is used by {services}"));
                 continue;
             }
-            if let Some((volume, _)) = model::parse_standby_name(&name)
+            if let Some((volume, _)) = model::parse_inactive_name(&name)
                 && let Err(error) = safety::check_idle(&self.view(), volume)
             {
                 result.errors.push(format!("{copy}: {error}"));

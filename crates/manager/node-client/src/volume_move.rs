@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use http::Method;
 use hyper::body::Incoming;
 use image_reference::Reference;
-use model::{Adoption, CutoverStep, NodeId, Platform, RegistryAuth, StandbyAction, VolumeId};
+use model::{Adoption, CopyAction, CutoverStep, NodeId, Platform, RegistryAuth, VolumeId};
 use serde::de::DeserializeOwned;
 use store::View;
 
@@ -233,12 +233,12 @@ impl NodeVolumes for VolumeClient {
         response.map(drop).map_err(|error| self.operation_error(node, &error))
     }
 
-    async fn change_standby(
+    async fn change_copy(
         &self,
         node: NodeId,
         name: &str,
         id: VolumeId,
-        action: StandbyAction,
+        action: CopyAction,
     ) -> Result<(), Error> {
         let path = format!("/drover{}/standby?id={id}&action={}", path(name), action.as_str());
         let response =

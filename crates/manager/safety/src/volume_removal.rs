@@ -58,11 +58,11 @@ pub fn users_of(view: &View, name: &str, node: NodeId) -> Option<String> {
     volume_users(view, node, std::iter::once(name)).get(name).cloned()
 }
 
-/// Returns the services for which the removal of a stack keeps a volume. A standby copy stays with its volume, on
+/// Returns the services for which the removal of a stack keeps a volume. An inactive copy stays with its volume, on
 /// whichever node that is used.
 pub fn users_of_copy(view: &View, copy: &str, node: NodeId) -> Option<String> {
     users_of(view, copy, node).or_else(|| {
-        let (name, _) = model::parse_standby_name(copy)?;
+        let (name, _) = model::parse_inactive_name(copy)?;
         nodes_of(view, name).into_iter().chain([node]).find_map(|node| users_of(view, name, node))
     })
 }
@@ -117,7 +117,7 @@ fn belongs_to(view: &View, stack: &str, specs: &[&ServiceSpec], copy: &str, node
     if creator.is_some_and(|creator| creator != stack) {
         return false;
     }
-    let name = model::parse_standby_name(copy).map_or(copy, |(name, _)| name);
+    let name = model::parse_inactive_name(copy).map_or(copy, |(name, _)| name);
     let mut is_declared = false;
     for spec in specs {
         let Some(mount) = find_mount(view, spec, name, node) else { continue };
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn standby_copy_is_kept_while_its_volume_is_used_on_any_node() {
-        let former = model::standby_name("data", VolumeId::from_bits(id_bits("f")));
+    fn inactive_copy_is_kept_while_its_volume_is_used_on_any_node() {
+        let former = model::inactive_name("data", VolumeId::from_bits(id_bits("f")));
         for (cluster, expected) in [
             ("node a volume=data", None),
             ("node a volume=data | db x0 volume=data", Some("db")),
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn stack_has_only_the_volumes_that_it_has_created() {
-        let former = model::standby_name("shop_data", VolumeId::from_bits(id_bits("f")));
+        let former = model::inactive_name("shop_data", VolumeId::from_bits(id_bits("f")));
         // The name of the volume, the stack in its label, and whether it belongs to `shop`.
         let volumes = [
             ("shop_data", "shop", true),

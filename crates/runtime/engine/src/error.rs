@@ -140,7 +140,7 @@ impl From<volume::Error> for Error {
         let kind = match &error {
             volume::Error::NotFound { .. }
             | volume::Error::OtherCopy { .. }
-            | volume::Error::StandbyPathMissing { .. }
+            | volume::Error::InactivePathMissing { .. }
             | volume::Error::UnknownDriver { .. } => ErrorKind::NotFound,
             volume::Error::InvalidName { .. } | volume::Error::InvalidOption { .. } => ErrorKind::Invalid,
             volume::Error::InUse { .. }

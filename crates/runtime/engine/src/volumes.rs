@@ -166,14 +166,14 @@ impl VolumeService {
     }
 
     /// Applies an action to the copy of a volume with this id.
-    pub async fn change_standby(
+    pub async fn change_copy(
         &self,
         name: &str,
         id: VolumeId,
-        action: volume::StandbyAction,
+        action: volume::CopyAction,
     ) -> Result<(), Error> {
         let (volumes, name) = (self.volumes.clone(), name.to_owned());
-        Ok(run_blocking(move || volumes.change_standby(&name, id, action)).await?)
+        Ok(run_blocking(move || volumes.change_copy(&name, id, action)).await?)
     }
 
     /// Removes a volume that no container uses, if it meets a condition.

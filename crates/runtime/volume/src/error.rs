@@ -52,7 +52,7 @@ pub enum Error {
     )]
     PathInUse { path: PathBuf, process: String },
     #[error("{} does not exist", .path.display())]
-    StandbyPathMissing { path: PathBuf },
+    InactivePathMissing { path: PathBuf },
     /// The copy that a replica is bound to is not on this node.
     #[error(
         "the replica's data is missing here, and nothing was started: this node lacks the copy of volume {name} with id \

@@ -5,30 +5,30 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use model::{SINGLE_FILE, StandbyAction, VolumeId, replaced_path, standby_name};
+use model::{CopyAction, SINGLE_FILE, VolumeId, inactive_name, replaced_path};
 
 use crate::staging_copy::check_space;
 use crate::{Error, disk};
 
-/// A standby copy that is being filled. It is removed when this is dropped, which blocks.
+/// An inactive copy that is being filled. It is removed when this is dropped, which blocks.
 pub struct PendingHostPath {
     directory: PathBuf,
-    standby: PathBuf,
+    inactive: PathBuf,
 }
 
 impl PendingHostPath {
-    /// Creates an empty directory beside a path. Returns `None` if the standby copy is complete already.
+    /// Creates an empty directory beside a path. Returns `None` if the inactive copy is complete already.
     pub fn new(path: &str, id: VolumeId, size_bytes: u64) -> Result<Option<Self>, Error> {
         let path = resolve(path);
         check_unmounted(&path)?;
-        let standby = PathBuf::from(standby_name(&path, id));
-        if standby.exists() {
+        let inactive = PathBuf::from(inactive_name(&path, id));
+        if inactive.exists() {
             return Ok(None);
         }
-        let directory = standby.with_added_extension("partial");
+        let directory = inactive.with_added_extension("partial");
         remove(&directory)?;
         fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-        let pending = Self { directory, standby };
+        let pending = Self { directory, inactive };
         check_space(&pending.directory, size_bytes, 1).map_err(Error::file("restore", Path::new(&path)))?;
         Ok(Some(pending))
     }
@@ -38,10 +38,10 @@ impl PendingHostPath {
         &self.directory
     }
 
-    /// Turns the directory, or the [`SINGLE_FILE`] in it, into the standby copy.
+    /// Turns the directory, or the [`SINGLE_FILE`] in it, into the inactive copy.
     pub fn complete(self, is_file: bool) -> Result<(), Error> {
         let content = if is_file { self.directory.join(SINGLE_FILE) } else { self.directory.clone() };
-        rename(&content, &self.standby)
+        rename(&content, &self.inactive)
     }
 }
 
@@ -53,29 +53,27 @@ impl Drop for PendingHostPath {
     }
 }
 
-/// Applies an action to the standby copy of a host path. Each can be repeated.
-pub(crate) fn change_standby(path: &str, id: VolumeId, action: StandbyAction) -> Result<(), Error> {
+/// Applies an action to the inactive copy of a host path. Each can be repeated.
+pub(crate) fn change_copy(path: &str, id: VolumeId, action: CopyAction) -> Result<(), Error> {
     let path = resolve(path);
-    let (standby, replaced) =
-        (PathBuf::from(standby_name(&path, id)), PathBuf::from(replaced_path(&path, id)));
+    let (inactive, replaced) =
+        (PathBuf::from(inactive_name(&path, id)), PathBuf::from(replaced_path(&path, id)));
     match action {
-        StandbyAction::Check if standby.exists() => check_unmounted(&path),
-        StandbyAction::Check => Err(Error::StandbyPathMissing { path: standby }),
-        StandbyAction::Activate if standby.exists() => {
+        CopyAction::Check if inactive.exists() => check_unmounted(&path),
+        CopyAction::Check => Err(Error::InactivePathMissing { path: inactive }),
+        CopyAction::Activate if inactive.exists() => {
             // Between the renames the path is missing, so that a crash starts no replica on mixed files.
             if Path::new(&path).exists() && !replaced.exists() {
                 rename(Path::new(&path), &replaced)?;
             }
-            rename(&standby, Path::new(&path))
+            rename(&inactive, Path::new(&path))
         }
-        StandbyAction::Activate => {
-            fs::metadata(&path).map(drop).map_err(Error::file("find", Path::new(&path)))
-        }
-        StandbyAction::Deactivate => {
-            if standby.exists() && replaced.exists() {
+        CopyAction::Activate => fs::metadata(&path).map(drop).map_err(Error::file("find", Path::new(&path))),
+        CopyAction::Deactivate => {
+            if inactive.exists() && replaced.exists() {
                 rename(&replaced, Path::new(&path))?;
             }
-            remove(&standby)
+            remove(&inactive)
         }
     }
 }
@@ -138,8 +136,8 @@ mod tests {
         fs::write(&path, "present").unwrap();
         prepare(&path, true);
 
-        for action in [StandbyAction::Activate, StandbyAction::Activate, StandbyAction::Deactivate] {
-            change_standby(&path, ID, action).unwrap();
+        for action in [CopyAction::Activate, CopyAction::Activate, CopyAction::Deactivate] {
+            change_copy(&path, ID, action).unwrap();
         }
 
         assert_eq!(fs::read_to_string(&path).unwrap(), "saved");
@@ -154,7 +152,7 @@ mod tests {
         prepare(&path, false);
         fs::create_dir(replaced_path(&path, ID)).unwrap();
 
-        change_standby(&path, ID, StandbyAction::Deactivate).unwrap();
+        change_copy(&path, ID, CopyAction::Deactivate).unwrap();
 
         assert_eq!((names(directory.path()), names(Path::new(&path))), (1, 0));
     }

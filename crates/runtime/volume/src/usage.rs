@@ -85,7 +85,7 @@ impl Volumes {
         self.add_user(state, &volume.name, user, Access::Container)
     }
 
-    /// Fails unless the volume of this name has this id. A standby copy with the id is activated.
+    /// Fails unless the volume of this name has this id. An inactive copy with the id is activated.
     pub fn check_bound_copy(&self, name: &str, id: VolumeId) -> Result<(), Error> {
         self.lock().activate(name, id)
     }

@@ -31,11 +31,11 @@ pub trait Volumes: Send + Sync + 'static {
     async fn volume_space(&self, names: Vec<String>) -> VolumeSpace;
 
     /// Applies an action to the copy of a volume with this id.
-    async fn change_standby_copy(
+    async fn change_volume_copy(
         &self,
         name: &str,
         id: model::VolumeId,
-        action: model::StandbyAction,
+        action: model::CopyAction,
     ) -> Result<(), Error>;
 
     /// Creates a project volume of a stack with a copy of a host path.
@@ -99,14 +99,14 @@ impl Volumes for engine::Engine {
         self.volume_service().space(names).await
     }
 
-    async fn change_standby_copy(
+    async fn change_volume_copy(
         &self,
         name: &str,
         id: model::VolumeId,
-        action: model::StandbyAction,
+        action: model::CopyAction,
     ) -> Result<(), Error> {
-        self.volume_service().change_standby(name, id, action).await?;
-        if model::is_host_directory(name) && action == model::StandbyAction::Check {
+        self.volume_service().change_copy(name, id, action).await?;
+        if model::is_host_directory(name) && action == model::CopyAction::Check {
             self.check_replaceable(name)?;
         }
         Ok(())

@@ -7,7 +7,7 @@ use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
 use engine_json::container::{VolumeBody, VolumeList};
 use http::StatusCode;
-use model::{StandbyAction, VolumeId};
+use model::{CopyAction, VolumeId};
 
 use super::route_table::Routes;
 use crate::ApiError;
@@ -24,7 +24,7 @@ pub(super) fn routes() -> Routes {
         // Extensions to Docker's API.
         .get(Permission::Inspect, "/drover/volume-space", space)
         .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
-        .post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
+        .post(Permission::Administer, "/drover/volumes/{name}/standby", change_copy)
         .post(Permission::Administer, "/drover/volumes/{name}/adopt", adopt)
         .delete(Permission::Administer, "/drover/volumes/{name}", remove_copy)
 }
@@ -81,12 +81,12 @@ async fn state(app: App, Name(name): Name) -> RouteResult {
     Ok(respond::ok(&app.engine.state_of_volume(&name).await?))
 }
 
-async fn change_standby(app: App, Name(name): Name, query: Query) -> RouteResult {
+async fn change_copy(app: App, Name(name): Name, query: Query) -> RouteResult {
     let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
-    let action = StandbyAction::ALL.into_iter().find(|action| action.as_str() == query.text("action"));
+    let action = CopyAction::ALL.into_iter().find(|action| action.as_str() == query.text("action"));
     let action = action
         .ok_or_else(|| ApiError::bad_request("the parameter action is check, activate or deactivate"))?;
-    app.engine.change_standby_copy(&name, id, action).await?;
+    app.engine.change_volume_copy(&name, id, action).await?;
     Ok(respond::no_content())
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use agent::{TaskAssignment, VolumeUser};
 use model::{
-    MountReport, NodeId, NodeVolume, StandbyAction, TaskId, VolumeContent, VolumeId, VolumeInventory,
-    standby_name,
+    CopyAction, MountReport, NodeId, NodeVolume, TaskId, VolumeContent, VolumeId, VolumeInventory,
+    inactive_name,
 };
 use tokio::sync::watch;
 
@@ -163,17 +163,18 @@ impl Copies {
     }
 
     /// Applies an action to the copy with this id. Returns `false` if it is missing, or a container runs on the volume.
-    pub(super) fn change_standby(&mut self, name: &str, id: VolumeId, action: StandbyAction) -> bool {
-        let (standby, is_active) = (standby_name(name, id), self.get(name).is_some_and(|copy| copy.id == id));
+    pub(super) fn change_copy(&mut self, name: &str, id: VolumeId, action: CopyAction) -> bool {
+        let (inactive, is_active) =
+            (inactive_name(name, id), self.get(name).is_some_and(|copy| copy.id == id));
         let exists = match action {
-            StandbyAction::Activate if is_active => return true,
-            StandbyAction::Check | StandbyAction::Activate => self.get(&standby).is_some(),
-            StandbyAction::Deactivate => is_active,
+            CopyAction::Activate if is_active => return true,
+            CopyAction::Check | CopyAction::Activate => self.get(&inactive).is_some(),
+            CopyAction::Deactivate => is_active,
         };
         let is_possible = exists && self.users_of(name).all(|(_, user)| !user.is_running);
-        if is_possible && action != StandbyAction::Check {
-            let (former, next) = (self.copies.remove(name), self.copies.remove(&standby));
-            self.copies.extend(former.map(|copy| (standby_name(name, copy.id), copy)));
+        if is_possible && action != CopyAction::Check {
+            let (former, next) = (self.copies.remove(name), self.copies.remove(&inactive));
+            self.copies.extend(former.map(|copy| (inactive_name(name, copy.id), copy)));
             self.copies.extend(next.map(|copy| (name.to_owned(), copy)));
             self.publish();
         }

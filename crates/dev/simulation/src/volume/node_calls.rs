@@ -6,7 +6,7 @@ use control::{
     CopyRemoval, CopyStatus, CopyTransfer, CutoverProgress, Error, ErrorKind, NodeVolumes, Transfer,
     TransferRound, VolumeContainer,
 };
-use model::{NodeId, StandbyAction, VolumeId};
+use model::{CopyAction, NodeId, VolumeId};
 use rand::Rng;
 
 use super::copies::VolumeCopy;
@@ -89,15 +89,15 @@ impl NodeVolumes for NodeCalls {
         Err(Error::not_found("path", &adoption.path))
     }
 
-    async fn change_standby(
+    async fn change_copy(
         &self,
         node: NodeId,
         name: &str,
         id: VolumeId,
-        action: StandbyAction,
+        action: CopyAction,
     ) -> Result<(), Error> {
         let is_done =
-            call(node, |volumes, host| Ok(volumes.host(host).change_standby(name, id, action))).await?;
+            call(node, |volumes, host| Ok(volumes.host(host).change_copy(name, id, action))).await?;
         is_done
             .then_some(())
             .ok_or_else(|| Error::new(ErrorKind::FailedPrecondition, "the copy is missing or in use"))

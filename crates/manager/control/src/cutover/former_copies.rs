@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     NodeId, ReplacedCopy, RestoreKind, RestoredVolume, VolumeId, VolumeRestore, describe_binding,
-    is_host_directory, parse_standby_name, standby_name,
+    inactive_name, is_host_directory, parse_inactive_name,
 };
 use problem::command_line;
 use safety::node_name;
@@ -14,13 +14,13 @@ use super::{bound_replicas, random_id};
 use crate::volume_bind::refusal;
 use crate::{Error, find};
 
-/// Returns the request that activates former copies of a node. A copy has a standby name, or still that of its volume.
+/// Returns the request that activates former copies of a node. A copy has an inactive name, or still that of its volume.
 pub fn revert_request(view: &View, node: &str, copies: &[String]) -> Result<VolumeRestore, Error> {
     let node = find::node(view, node)?.id;
     let mut volumes: Vec<RestoredVolume> = Vec::new();
     for copy in copies {
         find_id(view, node, copy)?;
-        let name = parse_standby_name(copy).map_or(copy.as_str(), |(name, _)| name);
+        let name = parse_inactive_name(copy).map_or(copy.as_str(), |(name, _)| name);
         if volumes.iter().any(|other| other.name == name) {
             return Err(refusal(format!("name only one copy of {}", describe_binding(name))));
         }
@@ -44,7 +44,7 @@ pub fn revert_request(view: &View, node: &str, copies: &[String]) -> Result<Volu
 /// Returns the id of the former copy that has this name on a node.
 pub(super) fn find_id(view: &View, node: NodeId, copy: &str) -> Result<VolumeId, Error> {
     let absent = || refusal(format!("node {} has no former copy {copy} of a restore", node_name(view, node)));
-    let parsed = parse_standby_name(copy);
+    let parsed = parse_inactive_name(copy);
     let name = parsed.map_or(copy, |(name, _)| name);
     let bound = view.volume_binding(name).and_then(|binding| binding.copies.get(&node));
     // Nodes report no host directories.
@@ -53,8 +53,10 @@ pub(super) fn find_id(view: &View, node: NodeId, copy: &str) -> Result<VolumeId,
     }
     let id_of = |name: &str| view.node(node)?.volume(name)?.id;
     // A node that was down during the restore has not renamed its copy.
-    let id =
-        [copy, name].into_iter().filter_map(id_of).find(|id| name == copy || standby_name(name, *id) == copy);
+    let id = [copy, name]
+        .into_iter()
+        .filter_map(id_of)
+        .find(|id| name == copy || inactive_name(name, *id) == copy);
     id.filter(|id| bound.is_none_or(|bound| bound.state.id() != Some(*id))).ok_or_else(absent)
 }
 
@@ -62,10 +64,10 @@ pub(super) fn find_id(view: &View, node: NodeId, copy: &str) -> Result<VolumeId,
 /// its node finds it, so that start stays.
 pub(super) fn moved_id(copy: &str) -> VolumeId {
     let random = random_id();
-    let Some((name, start)) = parse_standby_name(copy) else { return random };
+    let Some((name, start)) = parse_inactive_name(copy) else { return random };
     // The lowest 64 bits affect only the digits that the name lacks: 36^13 is greater than 2^67.
     let id = VolumeId::from_bits(start.bits().saturating_add(random.bits() >> 64));
-    debug_assert_eq!(standby_name(name, id), copy);
+    debug_assert_eq!(inactive_name(name, id), copy);
     id
 }
 
@@ -77,8 +79,8 @@ pub(super) fn describe(view: &View, copies: &[(&ReplacedCopy, String)]) -> Vec<S
         let (subject, node) = (describe_binding(name), node_name(view, *node));
         lines.push(format!("the former copy of {subject} stays on node {node} as {present_name}"));
         if *was_bound {
-            // On a node that is down, another copy may have the name of the volume. The standby name has the id.
-            let copy = if is_host_directory(name) { present_name.clone() } else { standby_name(name, *id) };
+            // On a node that is down, another copy may have the name of the volume. The inactive name has the id.
+            let copy = if is_host_directory(name) { present_name.clone() } else { inactive_name(name, *id) };
             by_node.entry(node).or_default().push(copy);
         }
     }
@@ -109,7 +111,7 @@ mod tests {
 
     #[test]
     fn former_copy_is_found_after_a_move() {
-        let copy = standby_name("data", VolumeId::from_bits(id_bits("x")));
+        let copy = inactive_name("data", VolumeId::from_bits(id_bits("x")));
         let mut view = parse(&format!("node a volume={copy}:y"));
         let mut node = (**view.nodes().next().unwrap()).clone();
         let (node_id, moved) = (node.id, moved_id(&copy));
@@ -124,9 +126,9 @@ mod tests {
     #[test]
     fn printed_command_finds_the_former_copy_whichever_name_it_has() {
         let (node, id) = (NodeId::from_bits(id_bits("a")), VolumeId::from_bits(id_bits("x")));
-        let (standby, name) = (standby_name("data", id), "data".to_owned());
+        let (inactive, name) = (inactive_name("data", id), "data".to_owned());
         let copy = ReplacedCopy { name: name.clone(), node, id, generation: String::new(), was_bound: true };
-        for volumes in ["volume=data:x".to_owned(), format!("volume=data:incomplete volume={standby}:x")] {
+        for volumes in ["volume=data:x".to_owned(), format!("volume=data:incomplete volume={inactive}:x")] {
             let view = parse(&format!("node a {volumes} | node b volume=data:y | bound data b:y=db.1"));
 
             let lines = describe(&view, &[(&copy, name.clone())]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     AttemptPhase, CutoverAttempt, FormatVersion, PastRestore, RestoreKind, RestoredVolume, Timestamp,
-    VolumeBinding, VolumeRestore, standby_name,
+    VolumeBinding, VolumeRestore, inactive_name,
 };
 use store::{Change, Object, View};
 
@@ -27,13 +27,13 @@ pub(super) fn record(
         let Change::Put(Object::VolumeBinding(binding)) = change else { continue };
         let Some(volume) = request.volumes.iter().find(|it| it.name == binding.name) else { continue };
         let saved_at = if request.kind == RestoreKind::Revert {
-            Some(binding.replaced_at(&standby_name(&volume.name, attempt.new_ids[&volume.name])))
+            Some(binding.replaced_at(&inactive_name(&volume.name, attempt.new_ids[&volume.name])))
         } else {
             saved_at(request, volume)
         };
         let Some(saved_at) = saved_at else { continue };
         let former = attempt.replaced.iter().find(|it| it.name == volume.name && it.was_bound);
-        let former_copy = former.map(|it| standby_name(&it.name, it.id)).unwrap_or_default();
+        let former_copy = former.map(|it| inactive_name(&it.name, it.id)).unwrap_or_default();
         let restores = &mut Arc::make_mut(binding).restores;
         restores.push(PastRestore { at: now, saved_at, former_copy });
         if restores.len() > RESTORES_MAX {

@@ -1,12 +1,11 @@
-//! The steps of a restore. Its volumes are created as standby copies, so that the commit alone decides which data the
+//! The steps of a restore. Its volumes are created as inactive copies, so that the commit alone decides which data the
 //! replicas get. A host directory has no id for that, and is replaced while they are stopped.
 
 use std::time::Duration;
 
 use model::{
-    AttemptPhase, CutoverAttempt, CutoverStep, ReplacedCopy, RestoreKind, RestoredVolume, StandbyAction,
-    TaskId, VolumeAction, VolumeId, VolumeRestore, describe_binding, is_host_directory, replaced_id,
-    standby_name,
+    AttemptPhase, CopyAction, CutoverAttempt, CutoverStep, ReplacedCopy, RestoreKind, RestoredVolume, TaskId,
+    VolumeAction, VolumeId, VolumeRestore, describe_binding, inactive_name, is_host_directory, replaced_id,
 };
 use safety::node_name;
 use store::View;
@@ -112,7 +111,7 @@ impl RestoreSteps<'_> {
             if self.request.kind == RestoreKind::Revert && has_final_name {
                 continue;
             }
-            while let Err(error) = self.change_standby(name, id, StandbyAction::Check).await {
+            while let Err(error) = self.change_copy(name, id, CopyAction::Check).await {
                 if error.kind != ErrorKind::FailedPrecondition || start.elapsed() > RELEASE_TIMEOUT {
                     let message = format!("{} cannot be replaced: {error}", describe_binding(name));
                     return Err(Error::new(error.kind, message));
@@ -130,7 +129,7 @@ impl RestoreSteps<'_> {
         execution.update(|view, _| Records(attempt).renew(view, execution.control.proposer.now())).await?;
         for (RestoredVolume { name, .. }, id) in new_copies(request, attempt) {
             if is_host_directory(name) {
-                let activation = self.change_standby(name, id, StandbyAction::Activate);
+                let activation = self.change_copy(name, id, CopyAction::Activate);
                 during_cutover(execution, Records(attempt), activation).await?;
             }
         }
@@ -186,11 +185,11 @@ impl RestoreSteps<'_> {
             if is_host_directory(name) {
                 continue;
             }
-            match self.change_standby(name, id, StandbyAction::Activate).await {
+            match self.change_copy(name, id, CopyAction::Activate).await {
                 Ok(()) => control.wait_for_report(name, self.attempt.destination, Some(id)).await,
                 Err(error) => notes.push(format!(
                     "volume {name} is named {} until a task uses it: {error}",
-                    standby_name(name, id)
+                    inactive_name(name, id)
                 )),
             }
         }
@@ -202,24 +201,24 @@ impl RestoreSteps<'_> {
         notes
     }
 
-    /// Gives a replaced copy its standby name if its node answers. Returns its name, unless it does not exist.
+    /// Gives a replaced copy its inactive name if its node answers. Returns its name, unless it does not exist.
     async fn set_aside(self, copy: &ReplacedCopy) -> Option<String> {
         let (ReplacedCopy { name, node, id, .. }, nodes) = (copy, &self.execution.nodes);
-        let standby = standby_name(name, *id);
+        let inactive = inactive_name(name, *id);
         if *node == self.attempt.destination {
             // Nodes report no host directories, so a missing one has counted as replaced.
-            let found = self.change_standby(name, *id, StandbyAction::Check).await;
+            let found = self.change_copy(name, *id, CopyAction::Check).await;
             let is_missing = is_host_directory(name) && found.is_err_and(|it| it.kind == ErrorKind::NotFound);
-            return (!is_missing).then_some(standby);
+            return (!is_missing).then_some(inactive);
         }
         let view = self.execution.control.view();
         if is_host_directory(name) || is_gone(&view, *node) {
-            let is_renamed = view.node(*node).is_some_and(|node| node.volume(&standby).is_some());
-            return Some(if is_renamed { standby } else { name.clone() });
+            let is_renamed = view.node(*node).is_some_and(|node| node.volume(&inactive).is_some());
+            return Some(if is_renamed { inactive } else { name.clone() });
         }
-        let is_renamed = nodes.change_standby(*node, name, *id, StandbyAction::Deactivate).await.is_ok()
-            || nodes.status(*node, &standby).await.is_ok_and(|status| status.is_some());
-        Some(if is_renamed { standby } else { name.clone() })
+        let is_renamed = nodes.change_copy(*node, name, *id, CopyAction::Deactivate).await.is_ok()
+            || nodes.status(*node, &inactive).await.is_ok_and(|status| status.is_some());
+        Some(if is_renamed { inactive } else { name.clone() })
     }
 
     /// Puts back the host directories that a failed attempt has replaced, before the replicas start. Returns notes on those
@@ -231,8 +230,8 @@ impl RestoreSteps<'_> {
                 continue;
             }
             let id = replaced_id(new_id);
-            let is_as_before = match self.change_standby(name, id, StandbyAction::Check).await {
-                Ok(()) => self.change_standby(name, id, StandbyAction::Activate).await.is_ok(),
+            let is_as_before = match self.change_copy(name, id, CopyAction::Check).await {
+                Ok(()) => self.change_copy(name, id, CopyAction::Activate).await.is_ok(),
                 Err(error) => error.kind == ErrorKind::NotFound,
             };
             if !is_as_before {
@@ -245,7 +244,7 @@ impl RestoreSteps<'_> {
                 });
             }
         }
-        let copies = Vec::from_iter(remaining.iter().map(|copy| (copy, standby_name(&copy.name, copy.id))));
+        let copies = Vec::from_iter(remaining.iter().map(|copy| (copy, inactive_name(&copy.name, copy.id))));
         let replaced =
             remaining.iter().map(|copy| format!("{} may have the content of the backup", copy.name));
         replaced.chain(former_copies::describe(&self.execution.control.view(), &copies)).collect()
@@ -277,16 +276,16 @@ impl RestoreSteps<'_> {
         let (Execution { control, nodes, .. }, node, name) =
             (self.execution, self.attempt.destination, &volume.name);
         if is_host_directory(name) {
-            return self.change_standby(name, id, StandbyAction::Deactivate).await.map(|()| None);
+            return self.change_copy(name, id, CopyAction::Deactivate).await.map(|()| None);
         }
         let initial_name = self.initial_name(volume, id);
         let status = nodes.status(node, &initial_name).await?.filter(|status| status.id == id);
         let view = control.linearizable_view().await?;
         if self.attempt.phase == AttemptPhase::Loading {
             // A former copy on this node gets its name back.
-            let is_standby = status.is_some()
+            let is_inactive = status.is_some()
                 || self.attempt.replaced.iter().any(|it| it.name == *name && it.node == node);
-            let (kept, host) = (if is_standby { &initial_name } else { name }, node_name(&view, node));
+            let (kept, host) = (if is_inactive { &initial_name } else { name }, node_name(&view, node));
             return Ok(Some(format!("the incomplete copy of volume {name} stays on node {host} as {kept}")));
         }
         // A local operation does not learn of a commit whose response was lost.
@@ -303,7 +302,7 @@ impl RestoreSteps<'_> {
         if self.request.kind == RestoreKind::Create {
             volume.name.clone()
         } else {
-            standby_name(&volume.name, id)
+            inactive_name(&volume.name, id)
         }
     }
 
@@ -311,8 +310,8 @@ impl RestoreSteps<'_> {
         NewCopy { backup: &self.request.backup, volume, node: self.attempt.destination, id }
     }
 
-    async fn change_standby(self, name: &str, id: VolumeId, action: StandbyAction) -> Result<(), Error> {
-        self.execution.nodes.change_standby(self.attempt.destination, name, id, action).await
+    async fn change_copy(self, name: &str, id: VolumeId, action: CopyAction) -> Result<(), Error> {
+        self.execution.nodes.change_copy(self.attempt.destination, name, id, action).await
     }
 }
 

@@ -1,6 +1,6 @@
 //! The decisions of moves and restores, together with the planner.
 
-use model::{CutoverAttempt, ReplacedCopy, RestoredVolume, TaskState, VolumeRestore, standby_name};
+use model::{CutoverAttempt, ReplacedCopy, RestoredVolume, TaskState, VolumeRestore, inactive_name};
 use store::{Change, Touched};
 use testkit::TestCluster;
 use testkit::notation::{NOW, id_bits, name_from_id_bits, parse};
@@ -236,8 +236,8 @@ fn destination_of_a_restore_accepts_the_replicas() {
 #[test]
 fn restore_that_dies_after_any_step_leaves_complete_data() {
     let ids = [copy("p"), copy("q")];
-    let standby =
-        format!("volume={}:p volume={}:q", standby_name("data", ids[0]), standby_name("log", ids[1]));
+    let inactive =
+        format!("volume={}:p volume={}:q", inactive_name("data", ids[0]), inactive_name("log", ids[1]));
     for (destination, dump, steps, expected) in [
         ("a", None, 1, "a x y"),
         ("a", None, 2, "a p q"),
@@ -246,7 +246,7 @@ fn restore_that_dies_after_any_step_leaves_complete_data() {
         ("b", Some("db"), 2, "a x y"),
         ("b", Some("db"), 3, "b p q"),
     ] {
-        let nodes = NODES.replace(&format!("node {destination}"), &format!("node {destination} {standby}"));
+        let nodes = NODES.replace(&format!("node {destination}"), &format!("node {destination} {inactive}"));
         let mut cluster = TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}"));
         let (request, mut attempt) = (request(&["data", "log"], destination, dump), attempt(destination));
 

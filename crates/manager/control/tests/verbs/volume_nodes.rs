@@ -9,8 +9,7 @@ use control::{
 };
 use engine_json::container::VolumeSpace;
 use model::{
-    CopyState, CutoverStep, Node, NodeId, NodeVolume, StandbyAction, TaskId, TaskVolume, VolumeBinding,
-    VolumeId,
+    CopyAction, CopyState, CutoverStep, Node, NodeId, NodeVolume, TaskId, TaskVolume, VolumeBinding, VolumeId,
 };
 use store::{Change, View};
 use testkit::notation::id_bits;
@@ -230,14 +229,8 @@ impl NodeVolumes for Nodes {
         Err(Error::not_found("path", &adoption.path))
     }
 
-    async fn change_standby(
-        &self,
-        _: NodeId,
-        name: &str,
-        _: VolumeId,
-        _: StandbyAction,
-    ) -> Result<(), Error> {
-        Err(Error::not_found("standby copy", name))
+    async fn change_copy(&self, _: NodeId, name: &str, _: VolumeId, _: CopyAction) -> Result<(), Error> {
+        Err(Error::not_found("inactive copy", name))
     }
 
     async fn remove(&self, node: NodeId, _name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {

@@ -134,7 +134,7 @@ pub struct VolumeSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoreVolume {
-    /// For a host path, its standby copy is created.
+    /// For a host path, its inactive copy is created.
     pub name: String,
     /// The id of the new copy.
     pub id: String,

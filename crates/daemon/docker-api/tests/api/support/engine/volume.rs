@@ -60,11 +60,11 @@ impl Volumes for FakeEngine {
         VolumeSpace::default()
     }
 
-    async fn change_standby_copy(
+    async fn change_volume_copy(
         &self,
         name: &str,
         id: model::VolumeId,
-        action: model::StandbyAction,
+        action: model::CopyAction,
     ) -> Result<(), Error> {
         self.record(format!("{} volume {name} {id}", action.as_str()));
         Ok(())

@@ -1,11 +1,11 @@
-//! Standby copies: the other copies of a volume on this node, before and after a restore.
+//! Inactive copies: the other copies of a volume on this node, before and after a restore.
 //!
-//! The binding alone says which copy has the name of the volume. A task that is bound to a standby copy activates it, so
+//! The binding alone says which copy has the name of the volume. A task that is bound to an inactive copy activates it, so
 //! that a crash between the renames, or between those of two volumes, needs no recovery.
 
 use std::fs;
 
-use model::{StandbyAction, VolumeId, standby_name};
+use model::{CopyAction, VolumeId, inactive_name};
 
 use crate::inventory::Priority;
 use crate::volumes::State;
@@ -13,18 +13,18 @@ use crate::{Error, Volumes, disk};
 
 impl Volumes {
     /// Applies an action to the copy of a volume with this id.
-    pub fn change_standby(&self, name: &str, id: VolumeId, action: StandbyAction) -> Result<(), Error> {
+    pub fn change_copy(&self, name: &str, id: VolumeId, action: CopyAction) -> Result<(), Error> {
         if model::is_host_directory(name) {
-            return crate::host_path::change_standby(name, id, action);
+            return crate::host_path::change_copy(name, id, action);
         }
         let mut state = self.lock();
         match action {
-            StandbyAction::Check => state.check_standby(name, id),
-            StandbyAction::Activate => state.activate(name, id),
-            StandbyAction::Deactivate if state.has_copy(name, id)? => {
-                state.rename_volume(name, &standby_name(name, id))
+            CopyAction::Check => state.check_inactive(name, id),
+            CopyAction::Activate => state.activate(name, id),
+            CopyAction::Deactivate if state.has_copy(name, id)? => {
+                state.rename_volume(name, &inactive_name(name, id))
             }
-            StandbyAction::Deactivate => Err(Error::OtherCopy { name: name.to_owned(), id }),
+            CopyAction::Deactivate => Err(Error::OtherCopy { name: name.to_owned(), id }),
         }
     }
 }
@@ -35,24 +35,24 @@ impl State {
         if self.has_copy(name, id)? {
             return Ok(());
         }
-        self.check_standby(name, id)?;
+        self.check_inactive(name, id)?;
         let former = self.find(name)?.and_then(|entry| entry.volume.id);
         if self.disk.root().join(name).exists() {
-            self.rename_volume(name, &standby_name(name, former.unwrap_or_else(crate::identity::random)))?;
+            self.rename_volume(name, &inactive_name(name, former.unwrap_or_else(crate::identity::random)))?;
         }
-        self.rename_volume(&standby_name(name, id), name)
+        self.rename_volume(&inactive_name(name, id), name)
     }
 
     fn has_copy(&mut self, name: &str, id: VolumeId) -> Result<bool, Error> {
         Ok(self.find_intact(name)?.is_some_and(|entry| entry.volume.id == Some(id)))
     }
 
-    fn check_standby(&mut self, name: &str, id: VolumeId) -> Result<(), Error> {
-        let standby = standby_name(name, id);
-        if !self.has_copy(&standby, id)? {
+    fn check_inactive(&mut self, name: &str, id: VolumeId) -> Result<(), Error> {
+        let inactive = inactive_name(name, id);
+        if !self.has_copy(&inactive, id)? {
             return Err(Error::BoundCopyMissing { name: name.to_owned(), id });
         }
-        self.check_renamable(&standby)?;
+        self.check_renamable(&inactive)?;
         self.check_renamable(name)
     }
 
@@ -88,10 +88,10 @@ mod tests {
     #[test]
     fn bound_copy_is_activated_after_a_crash_and_the_other_one_is_kept() {
         let (old, new) = (VolumeId::from_bits(1 << 120), VolumeId::from_bits(2 << 120));
-        for old_name in ["data".to_owned(), standby_name("data", old)] {
+        for old_name in ["data".to_owned(), inactive_name("data", old)] {
             let dir = tempfile::tempdir().unwrap();
             let volumes = Volumes::open(dir.path()).unwrap();
-            for (name, id) in [(old_name, old), (standby_name("data", new), new)] {
+            for (name, id) in [(old_name, old), (inactive_name("data", new), new)] {
                 let options = ImportOptions { id: Some(id), ..ImportOptions::default() };
                 volumes.import(&name, options, &[0_u8; 1024][..]).unwrap();
             }
@@ -103,7 +103,7 @@ mod tests {
                 let found = Vec::from_iter(volumes.list().into_iter().map(|it| (it.name, it.id)));
                 assert_eq!(
                     found,
-                    [("data".to_owned(), Some(bound)), (standby_name("data", other), Some(other))]
+                    [("data".to_owned(), Some(bound)), (inactive_name("data", other), Some(other))]
                 );
             }
             volumes.acquire("data", "container").unwrap();
