@@ -73,6 +73,7 @@ mod stack_objects;
 mod stack_plan;
 mod stack_project;
 mod stack_request;
+pub mod standby;
 mod stream;
 mod swarm;
 mod swarm_spec;
