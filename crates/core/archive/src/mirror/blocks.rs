@@ -1,4 +1,4 @@
-//! Reads and writes sparse files in blocks.
+//! Reads, hashes and writes sparse files in blocks.
 
 use std::fs::File;
 use std::io;
@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
+use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
 pub(super) const BLOCK_BYTES: u64 = 128 << 10;
 const PAGE_BYTES: usize = 4096;
@@ -51,4 +52,30 @@ pub(super) fn patch(file: &File, offset: u64, block: &[u8], scratch: &mut [u8]) 
         }
     }
     file.write_all_at(&block[start..], offset + start as u64)
+}
+
+/// A keyed hash of blocks: the start of their tag in AES-GCM.
+///
+/// A pause rereads every recently written file, and processors have instructions for this tag. The fixed nonce does no harm,
+/// since the ciphertext is discarded, and only the nodes that have the files see the hashes.
+pub(super) struct BlockHasher {
+    key: LessSafeKey,
+    scratch: Vec<u8>,
+}
+
+impl BlockHasher {
+    pub(super) fn new(key: u64) -> Self {
+        let key =
+            UnboundKey::new(&AES_128_GCM, &u128::from(key).to_be_bytes()).expect("the key has 128 bits");
+        Self { key: LessSafeKey::new(key), scratch: Vec::new() }
+    }
+
+    pub(super) fn hash(&mut self, block: &[u8]) -> u64 {
+        self.scratch.clear();
+        self.scratch.extend_from_slice(block);
+        let nonce = Nonce::assume_unique_for_key([0; 12]);
+        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut self.scratch);
+        let tag = tag.expect("a block is shorter than the limit of GCM");
+        u64::from_be_bytes(*tag.as_ref().first_chunk().expect("a tag has 128 bits"))
+    }
 }

@@ -12,8 +12,9 @@ use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::blocks::{self, BLOCK_BYTES};
-use super::{Content, Destination, LocalCopy, Pass, Progress, Tracker};
+use super::blocks::{self, BLOCK_BYTES, BlockHasher};
+use super::tracker::is_replaced;
+use super::{Content, Destination, Exclusion, LocalCopy, Pass, Progress, Summary, Tracker};
 use crate::{Entry, EntryKind, Error, Root};
 
 const CREATE: u64 = 1;
@@ -37,27 +38,74 @@ const KINDS: [EntryKind; 7] = [
 type Hashes = BTreeMap<Vec<u8>, Vec<(u64, u64)>>;
 
 /// What one [`Receiver`] has got.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone)]
 pub struct Sender {
     tracker: Tracker,
     hashes: Hashes,
     /// Secret, so that no content can be chosen to collide.
-    key: RandomState,
+    key: u64,
+    summary: Summary,
+}
+
+impl Default for Sender {
+    fn default() -> Self {
+        Self::excluding(None)
+    }
 }
 
 impl Sender {
+    pub fn excluding(exclusion: Option<Exclusion>) -> Self {
+        let (tracker, key) = (Tracker::excluding(exclusion), RandomState::new().hash_one(0));
+        Self { tracker, hashes: Hashes::new(), key, summary: Summary::default() }
+    }
+
     /// Writes the differences to the previous pass.
     pub fn send(mut self, root: &Root, pass: Pass<'_>, out: &mut dyn Write) -> Result<Self, Error> {
         write_number(out, self.tracker.passes)?;
-        let mut encoder = Encoder { hashes: &mut self.hashes, key: &self.key, out: &mut *out };
-        self.tracker.update(root, &mut encoder, pass)?;
+        let mut encoder =
+            Encoder { hashes: &mut self.hashes, hasher: BlockHasher::new(self.key), out: &mut *out };
+        self.summary = self.tracker.update(root, &mut encoder, pass)?;
         write_number(out, END).map(|()| self)
+    }
+
+    /// Returns the totals of the last pass.
+    pub fn summary(&self) -> Summary {
+        self.summary
+    }
+
+    /// Writes the entries and block hashes that it has sent. After a pass over a copy, they describe that copy.
+    pub fn write_index(&self, out: &mut dyn Write) -> Result<(), Error> {
+        write_number(out, self.key)?;
+        for (path, kind) in self.tracker.entries() {
+            write_number(out, kind_number(kind))?;
+            write_bytes(out, path)?;
+            for (offset, hash) in self.hashes.get(path).into_iter().flatten() {
+                write_number(out, *offset)?;
+                write_number(out, *hash)?;
+            }
+            write_number(out, END)?;
+        }
+        write_number(out, END)
+    }
+
+    /// Lets a new sender send only what differs from the copy with this index.
+    pub fn read_index(mut self, input: &mut dyn Read) -> Result<Self, Error> {
+        self.key = read_number(input)?;
+        while let Some(kind) = read_unless_end(input)? {
+            let (path, mut hashes) = (read_bytes(input)?, Vec::new());
+            while let Some(offset) = read_unless_end(input)? {
+                hashes.push((offset, read_number(input)?));
+            }
+            self.tracker.add_unverified(path.clone(), kind_of(kind)?);
+            self.hashes.insert(path, hashes);
+        }
+        Ok(self)
     }
 }
 
 struct Encoder<'a> {
     hashes: &'a mut Hashes,
-    key: &'a RandomState,
+    hasher: BlockHasher,
     out: &'a mut dyn Write,
 }
 
@@ -84,7 +132,7 @@ impl Destination for Encoder<'_> {
             let block = &mut buffer[..blocks::length(offset, entry.size)];
             progress(block.len() as u64).map_err(Error::Write)?;
             blocks::read(file, offset, block).map_err(&to_error)?;
-            let hash = (offset, self.key.hash_one(&*block));
+            let hash = (offset, self.hasher.hash(block));
             if former.next_if(|(at, _)| *at == offset) != Some(hash) {
                 write_number(self.out, offset)?;
                 self.out.write_all(block).map_err(Error::Write)?;
@@ -121,16 +169,33 @@ impl Receiver {
             return Err(invalid("one side has lost the earlier part of the transfer"));
         }
         self.passes += 1;
+        self.apply(input, progress).map(|_| self)
+    }
+
+    /// Applies a stream whose order the caller ensures, also again after a crash. Returns `true` if it had changes.
+    pub fn replay(root: Root, input: &mut dyn Read, progress: Progress<'_>) -> Result<bool, Error> {
+        read_number(input)?;
+        Self::new(root).apply(input, progress)
+    }
+
+    fn apply(&mut self, input: &mut dyn Read, progress: Progress<'_>) -> Result<bool, Error> {
+        let mut has_changes = false;
         loop {
             progress(0).map_err(Error::Write)?;
             match read_number(input)? {
                 CREATE => self.put(input, Content::Absent, progress)?,
                 UPDATE => self.put(input, Content::Outdated, progress)?,
-                REMOVE => self.copy.remove(&read_bytes(input)?)?,
+                REMOVE => match self.copy.remove(&read_bytes(input)?) {
+                    // An earlier attempt has removed the entry, and may have replaced its parent.
+                    Err(error) if is_replaced(&error) => {}
+                    Err(Error::File { source, .. }) if source.raw_os_error() == Some(libc::ELOOP) => {}
+                    removed => removed?,
+                },
                 // The sender can report an error until the input ends.
-                END if input.read(&mut [0]).map_err(Error::Read)? == 0 => return Ok(self),
+                END if input.read(&mut [0]).map_err(Error::Read)? == 0 => return Ok(has_changes),
                 _ => return Err(invalid("unknown record")),
             }
+            has_changes = true;
         }
     }
 
@@ -157,9 +222,17 @@ impl Receiver {
     }
 }
 
+fn kind_number(kind: EntryKind) -> u64 {
+    KINDS.iter().take_while(|other| **other != kind).count() as u64
+}
+
+fn kind_of(number: u64) -> Result<EntryKind, Error> {
+    KINDS.get(number as usize).copied().ok_or_else(|| invalid("unknown file type"))
+}
+
 fn write_entry(out: &mut dyn Write, entry: &Entry) -> Result<(), Error> {
     let Entry { kind, path, link, size, mode, uid, gid, mtime, device, xattrs } = entry;
-    write_number(out, KINDS.iter().take_while(|other| *other != kind).count() as u64)?;
+    write_number(out, kind_number(*kind))?;
     write_bytes(out, path)?;
     write_bytes(out, link)?;
     let small = [mtime.1, *mode, *uid, *gid, device.0, device.1, xattrs.len() as u32].map(u64::from);
@@ -171,7 +244,7 @@ fn write_entry(out: &mut dyn Write, entry: &Entry) -> Result<(), Error> {
 
 fn read_entry(input: &mut dyn Read) -> Result<Entry, Error> {
     let mut entry = Entry {
-        kind: KINDS.get(read_number(input)? as usize).copied().ok_or_else(|| invalid("unknown file type"))?,
+        kind: kind_of(read_number(input)?)?,
         path: read_bytes(input)?,
         link: read_bytes(input)?,
         size: read_number(input)?,
@@ -201,6 +274,10 @@ fn read_number(input: &mut dyn Read) -> Result<u64, Error> {
     let mut bytes = [0; 8];
     input.read_exact(&mut bytes).map_err(Error::Read)?;
     Ok(u64::from_be_bytes(bytes))
+}
+
+fn read_unless_end(input: &mut dyn Read) -> Result<Option<u64>, Error> {
+    read_number(input).map(|number| (number != END).then_some(number))
 }
 
 fn read_bytes(input: &mut dyn Read) -> Result<Vec<u8>, Error> {

@@ -186,7 +186,7 @@ impl DestinationEntry {
 }
 
 /// The entries of one destination, which is empty at first.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Tracker {
     copied: BTreeMap<Vec<u8>, DestinationEntry>,
     pub(super) passes: u64,
@@ -196,6 +196,17 @@ pub struct Tracker {
 impl Tracker {
     pub fn excluding(exclusion: Option<Exclusion>) -> Self {
         Self { exclusion, ..Self::default() }
+    }
+
+    /// Returns the paths and kinds of the entries of the destination.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (&Vec<u8>, EntryKind)> {
+        self.copied.iter().map(|(path, entry)| (path, entry.stamp.kind))
+    }
+
+    /// Adds an entry that the destination has already, and that the next pass compares.
+    pub(super) fn add_unverified(&mut self, path: Vec<u8>, kind: EntryKind) {
+        let stamp = Stamp { kind, file: (0, 0), size: 0, ctime: Duration::ZERO };
+        self.copied.insert(path, DestinationEntry { stamp, is_settled: false, pass: 0 });
     }
 
     /// Updates the destination. After an error, only a [`super::LocalCopy`] that [`Progress`] has interrupted can be
@@ -293,7 +304,7 @@ fn has_clean_pages(file: &File) -> bool {
 }
 
 /// Returns `true` if a walk has failed because a directory was removed or replaced.
-fn is_replaced(error: &Error) -> bool {
+pub(super) fn is_replaced(error: &Error) -> bool {
     matches!(error, Error::NotFound { .. } | Error::NotADirectory { .. })
 }
 

@@ -149,3 +149,30 @@ fn only_a_settled_tree_on_a_disk_can_be_read_in_place() {
         assert_eq!(settled, survey(&root, &proceed).unwrap().fingerprint.filter(|_| is_on_disk), "{parent}");
     }
 }
+
+/// A standby replays a stream after a crash, and a restarted sender knows only the index of the copy.
+#[test]
+fn interrupted_streams_can_be_replayed_and_a_sender_resumes_from_an_index() {
+    for seed in 0..12 {
+        let [source, remote] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let writer = Writer(Cell::new(seed));
+        for round in 0..20 {
+            for _ in 0..8 {
+                let _may_be_impossible = writer.change(source.path());
+            }
+            let (mut index, mut stream) = (Vec::new(), Vec::new());
+            let of_copy = Sender::default().send(&open(&remote), pass(Writers::Suspended), &mut io::sink());
+            of_copy.unwrap().write_index(&mut index).unwrap();
+            let sender = Sender::default().read_index(&mut &index[..]).unwrap();
+            sender.send(&open(&source), pass(Writers::Suspended), &mut stream).unwrap();
+
+            let mut interrupted = &stream[..writer.below(stream.len() as u64) as usize];
+            assert!(Receiver::replay(open(&remote), &mut interrupted, &proceed).is_err());
+            for _ in 0..2 {
+                Receiver::replay(open(&remote), &mut &stream[..], &proceed).unwrap();
+            }
+
+            assert!(listing(&open(&source)) == listing(&open(&remote)), "seed {seed}, round {round}");
+        }
+    }
+}
