@@ -1,15 +1,17 @@
 //! A root directory that path resolution cannot leave.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, open, openat};
 use nix::sys::stat::{FileStat, Mode, fstatat};
+use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use crate::Error;
 use crate::platform::{self, Confinement};
@@ -81,6 +83,41 @@ impl Root {
             let errno = error.raw_os_error().map_or(Errno::EIO, Errno::from_raw);
             Error::from_errno("write", path)(errno)
         })
+    }
+
+    /// Opens a regular file for reading. Does not follow symbolic links.
+    pub fn open_for_reading(&self, path: &Path) -> Result<File, Error> {
+        self.open_regular(path, OFlag::O_RDONLY, Confinement::InRootWithoutSymlinks)
+    }
+
+    /// Opens a regular file for writing. A missing one is created durably, and private to this user and group.
+    pub fn open_or_create(&self, path: &Path, (uid, gid): (u32, u32)) -> Result<File, Error> {
+        let (parent, name) = split_parent(path);
+        let to_error = Error::from_errno("create", path);
+        let parent =
+            File::from(self.resolve(parent, OFlag::O_RDONLY | OFlag::O_DIRECTORY).map_err(&to_error)?);
+        let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
+        // Its owner may open it at once, and would take a refusal for an error.
+        let file = match openat(&parent, name.unwrap_or_default(), flags, Mode::from_bits_truncate(0o644)) {
+            Err(Errno::EEXIST) => {
+                return self.open_regular(path, OFlag::O_WRONLY, Confinement::InRootWithoutSymlinks);
+            }
+            created => File::from(created.map_err(to_error)?),
+        };
+        fchown(&file, Some(uid), Some(gid))
+            .and_then(|()| file.set_permissions(Permissions::from_mode(0o600)))
+            .and_then(|()| parent.sync_all())
+            .map_err(Error::from_io("create", path))?;
+        Ok(file)
+    }
+
+    /// Removes a file if it exists.
+    pub fn remove_file(&self, path: &Path) -> Result<(), Error> {
+        let DirectoryEntry { parent, name } = self.locate(path)?;
+        match unlinkat(&parent, name.as_os_str(), UnlinkatFlags::NoRemoveDir) {
+            Err(Errno::ENOENT) => Ok(()),
+            removed => removed.map_err(Error::from_errno("remove", path)),
+        }
     }
 
     /// Opens a regular file. Anything else, such as a device, is refused without being opened.

@@ -154,6 +154,7 @@ impl From<volume::Error> for Error {
             | volume::Error::OptionsHideFiles { .. }
             | volume::Error::FileConflicts { .. }
             | volume::Error::Importing { .. }
+            | volume::Error::RoundRefused { .. }
             | volume::Error::ImportConflict { .. } => ErrorKind::Conflict,
             volume::Error::File { source, .. } if is_no_space(source) => ErrorKind::NoSpace,
             volume::Error::NoSpaceForCopy { .. } => ErrorKind::NoSpace,

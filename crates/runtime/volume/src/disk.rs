@@ -20,7 +20,7 @@ use crate::delivery::manifest;
 use crate::identity::Identity;
 use crate::{Error, Volume, identity, name, options};
 
-const DATA: &str = "_data";
+pub(crate) const DATA: &str = "_data";
 const METADATA: &str = "volume.json";
 /// A marker file that exists while a new volume is being populated.
 const POPULATING: &str = "filling";
@@ -52,12 +52,17 @@ pub(crate) struct NewVolume<'a> {
 
 /// A temporary directory, in which a volume or its new content is prepared. What is left of it is removed on drop.
 #[derive(Debug)]
-pub(crate) struct StagingDir {
+pub struct StagingDir {
     path: PathBuf,
 }
 
 impl StagingDir {
-    pub(crate) fn data(&self) -> PathBuf {
+    /// Treats an existing directory as prepared, without ever removing it.
+    pub(crate) fn existing(path: PathBuf) -> std::mem::ManuallyDrop<Self> {
+        std::mem::ManuallyDrop::new(Self { path })
+    }
+
+    pub fn data(&self) -> PathBuf {
         self.path.join(DATA)
     }
 }
@@ -93,7 +98,7 @@ impl Disk {
         self.paths_with_prefix(TRASH_PREFIX)
     }
 
-    fn paths_with_prefix(&self, prefix: &str) -> Result<Vec<PathBuf>, Error> {
+    pub(crate) fn paths_with_prefix(&self, prefix: &str) -> Result<Vec<PathBuf>, Error> {
         let names = self.file_names()?.into_iter().filter(|name| name.starts_with(prefix));
         Ok(names.map(|name| self.root.join(name)).collect())
     }
@@ -180,9 +185,14 @@ impl Disk {
         fs::create_dir_all(&data).map_err(Error::file("create", &data))
     }
 
+    /// Returns an unused path whose files the next start removes.
+    pub(crate) fn staging_path(&self) -> PathBuf {
+        self.root.join(format!("{STAGING_PREFIX}{}", name::random_name()))
+    }
+
     /// Creates a staging directory with an empty `_data`.
     pub(crate) fn staging_dir(&self) -> Result<StagingDir, Error> {
-        let staging = StagingDir { path: self.root.join(format!("{STAGING_PREFIX}{}", name::random_name())) };
+        let staging = StagingDir { path: self.staging_path() };
         for (path, mode) in [(&staging.path, 0o711), (&staging.data(), 0o755)] {
             let result =
                 fs::create_dir(path).and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));

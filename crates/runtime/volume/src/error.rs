@@ -11,6 +11,8 @@ use crate::InPlaceReason;
 /// An error of a volume operation. Where Docker has the same error, the message is Docker's.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error("the standby accepts no such round: {reason}")]
+    RoundRefused { reason: &'static str },
     #[error("get {name}: no such volume")]
     NotFound { name: String },
     #[error("create {name}: {reason}")]

@@ -11,5 +11,6 @@ mod lifecycle;
 mod mounts;
 mod project;
 mod staging;
+mod standby;
 mod support;
 mod task_options;
