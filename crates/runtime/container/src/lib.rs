@@ -16,6 +16,7 @@ mod check;
 mod containers;
 mod control_files;
 mod cpu_activity;
+mod empty_network;
 mod entry;
 mod error;
 mod exec;
@@ -43,6 +44,7 @@ pub use cgroup::{Driver as CgroupDriver, enable_favordynmods as favor_cgroup_mov
 pub use changes::{Change, ChangeKind};
 pub use containers::{Config, Containers, Removal};
 pub use cpu_activity::CpuActivity;
+pub use empty_network::empty_network_namespace;
 pub use error::Error;
 pub use freeze::Freeze;
 pub use in_memory_file::{InMemoryFile, Secrets};

@@ -65,6 +65,7 @@ pub(crate) struct Inner {
     pub execs: ExecRegistry,
     pub table: SharedTable,
     pub start_gate: StartGate,
+    pub standbys: crate::standby::Standbys,
     pub deliveries: crate::project_delivery::Deliveries,
     records: RecordStore,
     volume_service: VolumeService,
@@ -83,6 +84,7 @@ impl Engine {
         let inner = Inner {
             execs: ExecRegistry::default(),
             start_gate: StartGate::default(),
+            standbys: crate::standby::Standbys::default(),
             deliveries: Default::default(),
             records: RecordStore::new(config.root.clone(), docker_directory, table.clone()),
             volume_service: VolumeService::new(dependencies.volumes.clone(), table.clone(), events.clone()),

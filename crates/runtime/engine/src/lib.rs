@@ -60,6 +60,7 @@ mod second_server;
 mod session;
 mod slot_volumes;
 mod staging;
+mod standby;
 mod start;
 mod start_gate;
 mod state;

@@ -43,6 +43,7 @@ pub(crate) struct Server {
     pub owner: (u32, u32),
     /// The directory of the programs in the container.
     pub programs: PathBuf,
+    pub image_id: String,
     /// Whether a base backup covers its files completely, and has the options that are used here.
     pub is_supported: bool,
     address: Address,
@@ -124,7 +125,8 @@ fn server_of(record: &Record, pid: i32, name: &str, path: &Path) -> Option<Serve
     let is_supported = version >= VERSION_MIN && is_self_contained(record, &data_dir, &path.join(&directory));
     let metadata = process.join("cwd").metadata().ok()?;
     let (owner, programs) = ((metadata.uid(), metadata.gid()), program.parent()?.to_owned());
-    Some(Server { container: record.id.clone(), pid, directory, owner, programs, is_supported, address })
+    let (container, image_id) = (record.id.clone(), record.image_id.clone());
+    Some(Server { container, pid, directory, owner, programs, image_id, is_supported, address })
 }
 
 /// Returns a directory of a container relative to the volume or host directory `name`, if it is in that.

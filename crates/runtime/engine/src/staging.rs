@@ -25,7 +25,7 @@ const BASE_BACKUP: &[&str] =
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 3;
 /// The age of a ctime below which a file stays dirty.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
+pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// A direct write sets the ctime when it is submitted, and no reader can wait for it. This is twice the time after which
 /// the kernel gives up a request to a disk.
 const DIRECT_IO_SETTLE_TIME: Duration = Duration::from_secs(60);
@@ -85,7 +85,7 @@ struct SharedCopies {
 
 /// The reason why a freeze has produced no copy.
 #[derive(Debug, thiserror::Error)]
-enum FreezeFailure {
+pub(crate) enum FreezeFailure {
     #[error("the changed files could not be copied in that time")]
     Expired,
     #[error("a container or a command has used the volume meanwhile")]
@@ -207,43 +207,55 @@ impl Engine {
         copies: &Copies,
         max_pause: Duration,
     ) -> Result<(SystemTime, Duration), FreezeFailure> {
+        let shared = copies.0.clone();
+        let copy = move |deadline| {
+            let generations = shared.generations()?;
+            shared.update(Some(deadline), SETTLE_TIME)?;
+            if shared.generations()? == generations { Ok(()) } else { Err(FreezeFailure::Disturbed) }
+        };
+        self.while_frozen(volumes, max_pause, copy).await.map(|((), instant, pause)| (instant, pause))
+    }
+
+    /// Freezes the writers of volumes for a blocking function, which gets the deadline. Returns its result, the instant of
+    /// the files, and the length of the pause.
+    pub(crate) async fn while_frozen<T: Send + 'static>(
+        &self,
+        volumes: &[String],
+        max_pause: Duration,
+        copy: impl FnOnce(Instant) -> Result<T, FreezeFailure> + Send + 'static,
+    ) -> Result<(T, SystemTime, Duration), FreezeFailure> {
         let held = timeout(max_pause, self.inner.start_gate.hold(volumes)).await;
         let _held = held.map_err(|_elapsed| FreezeFailure::Disturbed)?;
         let (writers, start) = (self.volume_writers(volumes), Instant::now());
         let deadline = start + max_pause;
-        let copied = timeout_at(deadline, self.freeze_and_copy(&writers, copies, deadline)).await;
+        let copied = timeout_at(deadline, self.freeze_and_copy(&writers, copy, deadline)).await;
         for writer in &writers {
             writer.frozen_until.send_replace(Some(Instant::now()));
         }
-        let instant = copied.unwrap_or(Err(FreezeFailure::Expired))?;
-        Ok((instant, if writers.is_empty() { Duration::ZERO } else { start.elapsed() }))
+        let (result, instant) = copied.unwrap_or(Err(FreezeFailure::Expired))?;
+        Ok((result, instant, if writers.is_empty() { Duration::ZERO } else { start.elapsed() }))
     }
 
-    async fn freeze_and_copy(
+    async fn freeze_and_copy<T: Send + 'static>(
         &self,
         writers: &[Arc<ContainerEntry>],
-        copies: &Copies,
+        copy: impl FnOnce(Instant) -> Result<T, FreezeFailure> + Send + 'static,
         deadline: Instant,
-    ) -> Result<SystemTime, FreezeFailure> {
+    ) -> Result<(T, SystemTime), FreezeFailure> {
         let mut freezes = Vec::new();
         for writer in writers {
             writer.frozen_until.send_replace(Some(deadline));
             let freeze = self.containers().freeze(&writer.id, deadline).await;
             freezes.push(freeze.map_err(|error| FreezeFailure::Container(error.into()))?);
         }
-        let (instant, shared) = (SystemTime::now(), copies.0.clone());
-        run_blocking(move || {
-            let generations = shared.generations()?;
-            shared.update(Some(deadline), SETTLE_TIME)?;
-            if shared.generations()? == generations { Ok(()) } else { Err(FreezeFailure::Disturbed) }
-        })
-        .await?;
+        let instant = SystemTime::now();
+        let result = run_blocking(move || copy(deadline)).await?;
         for freeze in freezes {
             if !freeze.thaw() {
                 return Err(FreezeFailure::Expired);
             }
         }
-        Ok(instant)
+        Ok((result, instant))
     }
 
     /// Returns the containers with processes that can write to one of these volumes, sorted by ID.

@@ -174,6 +174,15 @@ impl ImageGc {
 
     /// Returns the images of services. Every node keeps its copy, so that concurrent prunes need no coordination.
     pub async fn protected_images(&self) -> ProtectedImages {
+        let mut protected = self.images_of_services().await;
+        for id in self.engine.standby_images().await.iter().filter_map(|id| id.parse().ok()) {
+            protected.ids.insert(id);
+            protected.needs.needed.insert(id);
+        }
+        protected
+    }
+
+    async fn images_of_services(&self) -> ProtectedImages {
         // This also forgets the services that have left the node.
         let recorded = self.recorded_images().await;
         match self.cluster.images().await {

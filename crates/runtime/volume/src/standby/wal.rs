@@ -25,6 +25,11 @@ pub fn segment_start(log: &LogPosition, lsn: u64) -> u64 {
     lsn - lsn % log.segment_bytes
 }
 
+/// Returns `true` if the segments of a log have a size that PostgreSQL allows.
+pub fn has_valid_size(log: &LogPosition) -> bool {
+    SEGMENT_BYTES.contains(&log.segment_bytes)
+}
+
 /// Returns the size of the segments in `pg_wal`.
 pub fn segment_bytes(directory: &Path) -> Option<u64> {
     let segments =
