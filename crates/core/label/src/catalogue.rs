@@ -109,6 +109,17 @@ catalogue! {
         "runs in a task; its output is saved instead of the files of the volume");
     BACKUP_RESTORE_COMMAND = backup_option!("restore_command", V5, Type::Credential("a shell command"), "psql",
         "runs in a task, with that output as its input");
+    STANDBY = Label {
+        name: "drover.standby",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V7,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "true",
+        summary: "whether its volumes have a standby on another node; by default, as `drover.standbys` says",
+    };
     ANONYMOUS_VOLUMES = Label {
         name: "drover.anonymous_volumes",
         object: Object::Service,
@@ -504,6 +515,15 @@ catalogue! {
     RELEASE_FAILURE_ACTION = cluster_setting!("drover.release.failure_action", "--release-failure-action", V5,
         Type::Choice(&["pause", "rollback"]), "rollback",
         "what happens to a stack whose [release](../deploy/releases.md) fails");
+    STANDBYS = cluster_setting!("drover.standbys", "--standbys", V7,
+        Type::Boolean, "true",
+        "keeps a standby of bound volumes on another node");
+    STANDBY_TAKEOVER_AFTER = cluster_setting!("drover.standbys.takeover_after", "--standby-takeover-after", V7,
+        Type::Duration, "5m",
+        "how long a node is down before standbys take over; needs `drover.standbys.takeover_max_age`");
+    STANDBY_TAKEOVER_MAX_AGE = cluster_setting!("drover.standbys.takeover_max_age", "--standby-takeover-max-age", V7,
+        Type::Duration, "1m",
+        "the greatest age of the data with which they do so; needs `drover.standbys.takeover_after`");
     DATA_PATH_ENCRYPTION = cluster_setting!("drover.data_path.encryption", "--data-path-encryption", V4,
         Type::Boolean, "true",
         "[encrypts](../operate/encryption.md) the traffic between nodes");

@@ -142,6 +142,10 @@ id!(
     VolumeOperationId
 );
 id!(
+    /// The id of a standby.
+    StandbyId
+);
+id!(
     /// The id of a certificate, derived from its host.
     CertificateId
 );

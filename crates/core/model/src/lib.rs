@@ -69,6 +69,7 @@ mod service_revisions;
 mod spec_comparison;
 mod stack_record;
 mod stack_variables;
+mod standby;
 mod status_text;
 mod tag_resolution;
 mod task;
@@ -150,8 +151,8 @@ pub use format_version::FormatVersion;
 pub use grant::{Grant, GrantKind};
 pub use id::{
     AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
-    NetworkId, NodeId, NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId,
-    VolumeId, VolumeOperationId,
+    NetworkId, NodeId, NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, StandbyId, TaskId,
+    VolumeBindingId, VolumeId, VolumeOperationId,
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, STACK_IMAGE_PREFIX, TagChange, TagTarget};
@@ -196,6 +197,7 @@ pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_ho
 pub use service_revisions::{RevisionRef, ServiceRevisions};
 pub use stack_record::{PathMount, ProjectPaths, StackRecord, WrittenPath, check_stack_name};
 pub use stack_variables::StackVariables;
+pub use standby::{STANDBYS_BY_DEFAULT, Standby, StandbyCopy, StandbyFailure};
 pub use status_text::StatusText;
 pub use tag_resolution::{TagCandidate, TagLookup, TagSource, TagUse};
 pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};

@@ -172,6 +172,7 @@ impl View {
             | Object::ImageTag(_)
             | Object::StackRecord(_)
             | Object::BackupRecord(_)
+            | Object::Standby(_)
             | Object::VolumeOperation(_)
             | Object::Certificate(_)
             | Object::Revision(_)
@@ -291,6 +292,7 @@ impl Tables {
             Object::StackRecord(record) => _ = self.stack_records.insert(record.id, record),
             Object::BackupRecord(record) => _ = self.backup_records.insert(record.id, record),
             Object::VolumeOperation(operation) => _ = self.volume_operations.insert(operation.id, operation),
+            Object::Standby(standby) => _ = self.standbys.insert(standby.id, standby),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
@@ -346,6 +348,7 @@ impl Tables {
             Key::StackRecord(id) => _ = self.stack_records.remove(&id),
             Key::BackupRecord(id) => _ = self.backup_records.remove(&id),
             Key::VolumeOperation(id) => _ = self.volume_operations.remove(&id),
+            Key::Standby(id) => _ = self.standbys.remove(&id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }

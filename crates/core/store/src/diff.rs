@@ -57,6 +57,7 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.releases.table.differences(&after.releases.table), &mut found);
     collect(before.stack_records.differences(&after.stack_records), &mut found);
     collect(before.backup_records.differences(&after.backup_records), &mut found);
+    collect(before.standbys.differences(&after.standbys), &mut found);
     collect(before.certificates.differences(&after.certificates), &mut found);
     found
 }

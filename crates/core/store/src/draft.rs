@@ -89,6 +89,7 @@ impl Draft {
                 | Key::Release(_)
                 | Key::StackRecord(_)
                 | Key::BackupRecord(_)
+                | Key::Standby(_)
                 | Key::VolumeOperation(_)
                 | Key::Certificate(_)
                 | Key::Revision(_)

@@ -40,6 +40,7 @@ mod revisions;
 mod secret_mask;
 mod secrets;
 mod service_index;
+mod standbys;
 mod table;
 mod tasks;
 mod tasks_by_node;

@@ -124,6 +124,7 @@ impl Touched {
             | Object::Release(_)
             | Object::StackRecord(_)
             | Object::BackupRecord(_)
+            | Object::Standby(_)
             | Object::VolumeOperation(_)
             | Object::Certificate(_)
             | Object::Revision(_)
@@ -313,14 +314,14 @@ mod tests {
                         Object::Task(task) => touched.has_service(task.service),
                         Object::KeptImage(image) => touched.has_service(image.service),
                         Object::Network(_) => touched.has_networks(),
-                        Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Release(_) | Object::StackRecord(_) | Object::BackupRecord(_) | Object::VolumeOperation(_) | Object::Certificate(_)| Object::Revision(_) | Object::VolumeBinding(_) => true,
+                        Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Release(_) | Object::StackRecord(_) | Object::BackupRecord(_) | Object::Standby(_) | Object::VolumeOperation(_) | Object::Certificate(_)| Object::Revision(_) | Object::VolumeBinding(_) => true,
                     };
                     prop_assert!(covered);
                 }
             }
             let decided_by = |view: &View| {
                 let is_decisive =
-                    |object: &Object| !matches!(object, Object::Cluster(_) | Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Release(_) | Object::StackRecord(_) | Object::BackupRecord(_) | Object::VolumeOperation(_) | Object::Certificate(_)| Object::Revision(_));
+                    |object: &Object| !matches!(object, Object::Cluster(_) | Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Release(_) | Object::StackRecord(_) | Object::BackupRecord(_) | Object::Standby(_) | Object::VolumeOperation(_) | Object::Certificate(_)| Object::Revision(_));
                 (cluster_spec(view), view.objects().filter(is_decisive).collect::<Vec<_>>())
             };
             prop_assert_eq!(touched.is_empty(), decided_by(&before) == decided_by(&after));

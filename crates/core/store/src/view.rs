@@ -7,8 +7,9 @@ use image_reference::RepositoryName;
 use model::{
     BackupRecord, BackupRecordId, Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId,
     ManifestReference, ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId,
-    SecretKind, Service, ServiceId, SpecVersion, StackRecord, StackRecordId, Task, TaskId, TaskTemplate,
-    TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId, VolumeOperation, VolumeOperationId,
+    SecretKind, Service, ServiceId, SpecVersion, StackRecord, StackRecordId, Standby, StandbyId, Task,
+    TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId, VolumeOperation,
+    VolumeOperationId,
 };
 
 use crate::index::Indexes;
@@ -52,6 +53,7 @@ pub struct Tables {
     pub(crate) stack_records: Table<StackRecordId, StackRecord>,
     pub(crate) backup_records: Table<BackupRecordId, BackupRecord>,
     pub(crate) volume_operations: Table<VolumeOperationId, VolumeOperation>,
+    pub(crate) standbys: Table<StandbyId, Standby>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) kept_images: KeptImages,
@@ -73,6 +75,7 @@ thread_safe::declare!(Tables {
     stack_records,
     backup_records,
     volume_operations,
+    standbys,
     certificates,
     volume_bindings,
     kept_images,
@@ -233,6 +236,7 @@ impl View {
             Key::StackRecord(id) => self.stack_records.get(&id).cloned().map(Object::StackRecord),
             Key::BackupRecord(id) => self.backup_records.get(&id).cloned().map(Object::BackupRecord),
             Key::VolumeOperation(id) => self.volume_operations.get(&id).cloned().map(Object::VolumeOperation),
+            Key::Standby(id) => self.standbys.get(&id).cloned().map(Object::Standby),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
             }
@@ -354,6 +358,7 @@ impl View {
             .chain(self.stack_records().cloned().map(Object::StackRecord))
             .chain(self.backup_records().cloned().map(Object::BackupRecord))
             .chain(self.volume_operations().cloned().map(Object::VolumeOperation))
+            .chain(self.standbys().cloned().map(Object::Standby))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.releases().cloned().map(Object::Release))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
@@ -473,6 +478,7 @@ impl View {
             stack_records,
             backup_records,
             volume_operations,
+            standbys,
             certificates,
             volume_bindings,
             kept_images,
@@ -488,6 +494,7 @@ impl View {
             + stack_records.len()
             + backup_records.len()
             + volume_operations.len()
+            + standbys.len()
             + certificates.len()
             + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs

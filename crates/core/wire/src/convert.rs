@@ -178,6 +178,7 @@ mod secret;
 mod service;
 pub(crate) mod service_revisions;
 mod stack_record;
+mod standby;
 mod task;
 mod task_template;
 mod update;

@@ -421,6 +421,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         backup::record().prop_map(Object::from),
         volume::binding().prop_map(Object::from),
         volume::operation().prop_map(Object::from),
+        volume::standby().prop_map(Object::from),
     ]
 }
 
@@ -437,6 +438,7 @@ fn key() -> impl Strategy<Value = Key> {
         secret_id().prop_map(Key::Secret),
         routes::certificate().prop_map(|certificate| Key::Certificate(certificate.id)),
         volume::binding().prop_map(|binding| Key::VolumeBinding(binding.id)),
+        volume::standby().prop_map(|standby| Key::Standby(standby.id)),
         any::<u128>().prop_map(|bits| Key::ManifestReference(ManifestReferenceId::from_bits(bits))),
     ]
 }

@@ -68,6 +68,7 @@ impl Names<'_> {
             Object::StackRecord(record) => format!("stack record {}", record.id),
             Object::BackupRecord(record) => format!("backup record {}", record.id),
             Object::VolumeOperation(operation) => format!("volume operation {}", operation.id),
+            Object::Standby(standby) => format!("standby {}", standby.id),
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
             Object::Release(release) => format!("release {} of {}", release.sequence, release.stack),
             Object::KeptImage(image) => format!("image {}", image.name),

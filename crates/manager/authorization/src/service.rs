@@ -135,6 +135,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         dependencies: _,
         project_paths: _,
         has_volumes_per_node: _,
+        wants_standby: _,
         // It has an effect only together with a bind mount.
         host_directories: _,
         // They apply only on its own networks, and are never taken from another stack.

@@ -38,6 +38,7 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::Release(_)
         | Object::StackRecord(_)
         | Object::BackupRecord(_)
+        | Object::Standby(_)
         | Object::VolumeOperation(_)
         | Object::Certificate(_)
         | Object::Revision(_)

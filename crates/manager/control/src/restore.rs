@@ -39,6 +39,8 @@ pub fn view_from_target(mut view: View, origin: StateOrigin, now: Timestamp) -> 
         (node.status.address, node.status.restart_deadline) = (None, None);
         changes.push(Change::Put(node.into()));
     }
+    // The nodes have since changed or removed the standbys of that time.
+    changes.extend(view.standbys().map(|it| Change::Delete(Key::Standby(it.id), it.meta.version)));
     if let Some(cluster) = view.cluster() {
         let mut cluster = (**cluster).clone();
         view.nodes().for_each(|node| cluster.record_removed_node(node.id, now));

@@ -82,6 +82,7 @@ fn is_addition(difference: &Difference) -> bool {
                 | Object::KeptImage(_)
                 | Object::StackRecord(_)
                 | Object::BackupRecord(_)
+                | Object::Standby(_)
                 | Object::VolumeOperation(_),
             ),
         ) => true,

@@ -1,6 +1,8 @@
 //! The settings of the whole cluster. They are stored in the labels of its spec, and changed by a
 //! [`LabelUpdate`](crate::LabelUpdate).
 
+use std::time::Duration;
+
 use route::{ProxyHeader, TrustedProxies};
 
 use super::definitions::{self, Definitions};
@@ -45,6 +47,12 @@ pub struct ClusterExtensions {
     pub holds_format: bool,
     /// The TCP port on which each node answers the health checks of load balancers.
     pub health_port: Option<u16>,
+    /// Whether volumes have standbys; `None` for [`STANDBYS_BY_DEFAULT`](crate::STANDBYS_BY_DEFAULT).
+    pub wants_standbys: Option<bool>,
+    /// The time for which a node is down before the standbys of its volumes take over.
+    pub standby_takeover_after: Option<Duration>,
+    /// The greatest age of the data with which a standby takes over automatically.
+    pub standby_takeover_max_age: Option<Duration>,
 }
 
 impl Extensions for ClusterExtensions {
@@ -55,6 +63,9 @@ impl Extensions for ClusterExtensions {
         Self {
             name: reader.value(&label::CLUSTER_NAME, cluster_name),
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
+            wants_standbys: reader.value(&label::STANDBYS, label::value::boolean),
+            standby_takeover_after: reader.value(&label::STANDBY_TAKEOVER_AFTER, label::value::duration),
+            standby_takeover_max_age: reader.value(&label::STANDBY_TAKEOVER_MAX_AGE, label::value::duration),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             is_traefik_strict: reader.boolean(&label::TRAEFIK_STRICT),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),

@@ -27,6 +27,8 @@ pub struct ServiceExtensions {
     /// The virtual IPs that the service asks for, by the names of their networks.
     pub fixed_addresses: BTreeMap<String, Ipv4Addr>,
     pub backup: crate::BackupLabels,
+    /// Whether its volumes have a standby; `None` for the setting of the cluster.
+    pub wants_standby: Option<bool>,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
     pub schedule: ScheduleSettings,
@@ -70,6 +72,7 @@ impl Extensions for ServiceExtensions {
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
             fixed_addresses: reader.value(&label::VIRTUAL_IPS, parse_fixed_addresses).unwrap_or_default(),
             backup: super::backup::read(reader),
+            wants_standby: reader.value(&label::STANDBY, label::value::boolean),
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
             has_auto_rebalance: reader.boolean(&label::REBALANCE),

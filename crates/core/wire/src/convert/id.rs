@@ -2,7 +2,7 @@
 
 use model::{
     AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
-    NetworkId, NodeId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, TaskTemplateId,
+    NetworkId, NodeId, ReleaseId, SecretId, ServiceId, StackRecordId, StandbyId, TaskId, TaskTemplateId,
     VolumeBindingId, VolumeId, VolumeOperationId,
 };
 
@@ -41,6 +41,7 @@ macro_rules! id {
 id!(
     AttachmentId,
     StackRecordId,
+    StandbyId,
     BackupRecordId,
     VolumeOperationId,
     CertificateId,

@@ -73,6 +73,7 @@ kinds! {
         Node as node,
         Secret as secret,
         StackRecord as stack_record,
+        Standby as standby,
         Task as task,
         VolumeBinding as volume_binding,
         VolumeOperation as volume_operation,

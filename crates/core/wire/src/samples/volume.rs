@@ -2,7 +2,8 @@
 
 use model::{
     AttemptPhase, CutoverAttempt, CutoverStep, FailureKind, OperationFailure, OperationOutcome, ReplacedCopy,
-    RestoreKind, RestoredVolume, VolumeAction, VolumeOperation, VolumeOperationId, VolumeRestore,
+    RestoreKind, RestoredVolume, Standby, StandbyCopy, StandbyFailure, StandbyId, VolumeAction,
+    VolumeOperation, VolumeOperationId, VolumeRestore,
 };
 use proptest::collection::btree_set;
 
@@ -132,6 +133,25 @@ pub(super) fn operation() -> BoxedStrategy<VolumeOperation> {
     (ids, meta(), action(), any::<bool>(), maybe(attempt()), progress, vec(text(), 0..3), maybe(outcome))
         .prop_map(|([id, batch], meta, action, is_cancelled, attempt, progress, notes, outcome)| {
             VolumeOperation { id, meta, batch, action, is_cancelled, attempt, progress, notes, outcome }
+        })
+        .boxed()
+}
+
+pub(super) fn standby() -> BoxedStrategy<Standby> {
+    let id = any::<u128>().prop_map(StandbyId::from_bits);
+    let copy = (volume_id(), volume_id()).prop_map(|(source_id, id)| StandbyCopy { source_id, id });
+    let volumes = proptest::collection::btree_map(text(), copy, 0..3);
+    let failure = (time(), text()).prop_map(|(since, message)| StandbyFailure { since, message });
+    (id, meta(), node_id(), node_id(), volumes, maybe(time()), any::<bool>(), maybe(failure))
+        .prop_map(|(id, meta, source, node, volumes, completed_at, is_diverged, failure)| Standby {
+            id,
+            meta,
+            source,
+            node,
+            volumes,
+            completed_at,
+            is_diverged,
+            failure,
         })
         .boxed()
 }

@@ -157,6 +157,7 @@ impl<'a> Collector<'a> {
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)
                 | Object::BackupRecord(_)
+                | Object::Standby(_)
                 | Object::VolumeOperation(_) => {}
             }
         }
