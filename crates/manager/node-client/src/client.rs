@@ -125,8 +125,7 @@ impl NodeClient {
         document: &(impl Serialize + Sync),
         timeout: Duration,
     ) -> Result<T, Error> {
-        let json = serde_json::to_vec(document).expect("the keys of a request are text");
-        let request = Request::post(path).header(CONTENT_TYPE, "application/json").body(Body::from(json));
+        let request = json_request(path, document);
         let timeout = self.timeout(timeout);
         let response = async { read_json(self.call_with(node, request).await?).await };
         tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
@@ -139,6 +138,11 @@ impl NodeClient {
     pub(crate) fn view(&self) -> Result<View, Error> {
         Ok(self.dispatcher()?.views().borrow().clone())
     }
+}
+
+pub(crate) fn json_request(path: &str, document: &impl Serialize) -> http::Result<Request<Body>> {
+    let json = serde_json::to_vec(document).expect("the keys of a request are text");
+    Request::post(path).header(CONTENT_TYPE, "application/json").body(Body::from(json))
 }
 
 pub(crate) async fn read_json<T: DeserializeOwned>(body: Incoming) -> Result<T, Error> {

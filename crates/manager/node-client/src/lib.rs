@@ -21,6 +21,7 @@ mod network;
 mod problem;
 mod project_delivery;
 mod responses;
+mod standby;
 mod swarm;
 mod usage;
 mod volume;

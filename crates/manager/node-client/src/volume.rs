@@ -65,6 +65,15 @@ impl NodeClient {
         path: &str,
         archive: Archive,
     ) -> Result<VolumeImported, Error> {
+        read_json(self.post_stream(node, path, archive).await?).await
+    }
+
+    pub(crate) async fn post_stream(
+        &self,
+        node: NodeId,
+        path: &str,
+        archive: Archive,
+    ) -> Result<hyper::body::Incoming, Error> {
         // The HTTP client would report an error of the archive as one of the connection.
         let failure = Arc::new(OnceLock::new());
         let recorded = failure.clone();
@@ -72,7 +81,7 @@ impl NodeClient {
             recorded.get_or_init(|| Error::Upload { reason: format::error_chain(error) });
         });
         let response = self.call(node, Method::POST, path, Body::from_stream(archive)).await;
-        read_json(response.map_err(|error| failure.get().cloned().unwrap_or(error))?).await
+        response.map_err(|error| failure.get().cloned().unwrap_or(error))
     }
 }
 
