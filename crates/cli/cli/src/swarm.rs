@@ -17,6 +17,7 @@ pub(crate) mod patch;
 mod restore;
 mod settings;
 mod show_settings;
+mod standby;
 mod trusted_proxies;
 mod unlock;
 mod unlock_key;

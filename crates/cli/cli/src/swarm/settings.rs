@@ -91,6 +91,8 @@ pub struct Settings {
     /// What happens to a stack whose release fails, unless the release says so; by default, a rollback that downgrades no data
     #[arg(long, value_name = "ACTION", value_parser = ["pause", "rollback"])]
     release_failure_action: Option<String>,
+    #[command(flatten)]
+    standby: super::standby::StandbyFlags,
 }
 
 fn only_true(text: &str) -> Result<bool, &'static str> {
@@ -144,8 +146,10 @@ impl Settings {
             refuse_risks: _,
             webhook,
             release_failure_action,
+            standby,
         } = self;
         webhook.apply(spec);
+        standby.apply(spec);
         for (name, value) in [
             (label::ACME_CA.name, acme_ca),
             (label::ACME_CHALLENGE.name, acme_challenge),
