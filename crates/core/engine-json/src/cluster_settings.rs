@@ -156,7 +156,8 @@ fn labeled_settings() -> impl Iterator<Item = (&'static str, Type)> {
 /// Returns the labels whose values mean the same as their absence.
 fn default_labels(tunnel_port: u16) -> impl Iterator<Item = (&'static str, String)> {
     let switches = labeled_settings().filter(|(_, kind)| matches!(kind, Type::Boolean));
-    switches.map(|(name, _)| (name, false.to_string())).chain([
+    let is_on = |name: &str| model::STANDBYS_BY_DEFAULT.then_some(label::STANDBYS.name) == Some(name);
+    switches.map(move |(name, _)| (name, is_on(name).to_string())).chain([
         (label::ACME_DIRECTORY.name, "letsencrypt".to_owned()),
         (label::DATA_PATH_ENCRYPTION_PORT.name, tunnel_port.to_string()),
         (label::PROXY_SUBNET.name, Subnet::PROXIES.to_string()),

@@ -43,6 +43,12 @@ pub(crate) fn update_settings(
     if !next.extensions().holds_format {
         next.edit(|labels| labels.remove(label::HOLD_FORMAT));
     }
+    // The settings that a client has read contain this default, and format 6 cannot store it.
+    if view.format() < FormatVersion::V7
+        && next.extensions().wants_standbys == Some(model::STANDBYS_BY_DEFAULT)
+    {
+        next.edit(|labels| labels.remove(label::STANDBYS.name));
+    }
     check_labels(view.format(), Object::Cluster, next, Some(current))
 }
 
@@ -86,5 +92,29 @@ mod tests {
         );
         assert!(check(FormatVersion::V4, None).is_ok());
         assert!(check(FormatVersion::V3, Some(&labels)).is_ok());
+    }
+
+    #[test]
+    fn format_6_accepts_only_the_default_of_standbys() {
+        let default = model::STANDBYS_BY_DEFAULT;
+        // The result is `true` if the label is stored, and `None` if it is refused.
+        for (format, value, expected) in [
+            (FormatVersion::V6, default, Some(false)),
+            (FormatVersion::V6, !default, None),
+            (FormatVersion::V7, default, Some(true)),
+        ] {
+            let mut view = testkit::notation::parse("cluster");
+            let cluster = model::Cluster { format, ..(**view.cluster().unwrap()).clone() };
+            view.apply_unchecked(&store::Change::Put(cluster.into()));
+            let mut next = ClusterLabels::from_iter([(label::STANDBYS.name.to_owned(), value.to_string())]);
+
+            let result = update_settings(&view, &ClusterLabels::default(), &mut next);
+
+            assert_eq!(
+                result.ok().map(|()| next.contains_key(label::STANDBYS.name)),
+                expected,
+                "{format} {value}"
+            );
+        }
     }
 }

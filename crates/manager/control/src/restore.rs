@@ -39,7 +39,7 @@ pub fn view_from_target(mut view: View, origin: StateOrigin, now: Timestamp) -> 
         (node.status.address, node.status.restart_deadline) = (None, None);
         changes.push(Change::Put(node.into()));
     }
-    // The nodes have since changed or removed the standbys of that time.
+    // The nodes of the standbys never join this cluster.
     changes.extend(view.standbys().map(|it| Change::Delete(Key::Standby(it.id), it.meta.version)));
     if let Some(cluster) = view.cluster() {
         let mut cluster = (**cluster).clone();
@@ -241,5 +241,31 @@ mod tests {
         };
         assert_eq!(others(&restored), others(&backup));
         assert_eq!(restored.index(), backup.index() + model::Version::RESTORE_GAP);
+    }
+
+    #[test]
+    fn standbys_outlast_a_restore_only_if_their_nodes_can_rejoin() {
+        let mut backup = parse("cluster | node a manager | node b");
+        let standby = model::Standby {
+            id: model::StandbyId::from_bits(1),
+            meta: model::Meta::default(),
+            source: id("a"),
+            node: id("b"),
+            volumes: std::collections::BTreeMap::new(),
+            completed_at: Some(NOW),
+            is_diverged: false,
+            failure: None,
+        };
+        backup.apply_unchecked(&Change::Put(standby.into()));
+        let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
+        let saved = SavedBackup { id: "1".into(), instant: NOW, size_bytes: 1 };
+        let origin = StateOrigin { target: target("/new"), backup: saved, name: None };
+
+        let from_file = restored_view(backup.clone(), manager, NOW).unwrap();
+        let from_target = view_from_target(backup, origin, NOW).unwrap();
+
+        // The standby may be the last copy of a volume that was lost with the manager.
+        assert_eq!(from_file.standbys().count(), 1);
+        assert_eq!(from_target.standbys().count(), 0);
     }
 }
