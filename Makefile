@@ -106,6 +106,7 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 	@$(BENCH) storm
 	@$(BENCH) distribution
 	@$(BENCH) backup
+	@$(BENCH) failover
 	@$(BENCH) remote
 	@$(BENCH) monitoring
 

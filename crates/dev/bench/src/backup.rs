@@ -13,6 +13,7 @@ use anyhow::{Context, Result, ensure};
 use harness::S3Server;
 
 use crate::lab_hosts::LabHosts;
+use crate::report::print_verdict;
 use crate::{binary, memory, report};
 use xtask::demo::{require_root, wait_for};
 use xtask::{dist, image, program};
@@ -194,11 +195,6 @@ impl Lab {
         );
         Ok(())
     }
-}
-
-fn print_verdict(label: &str, value: f64, limit: f64) {
-    let verdict = if value <= limit { "met" } else { "missed" };
-    println!("{label:<55} {value:>10.2}   at most {limit}: {verdict}");
 }
 
 /// Writes files without duplicates, which compress to half of their size.

@@ -17,6 +17,7 @@ mod deploy;
 mod distribution;
 mod drover;
 mod engine_client;
+mod failover;
 mod idle_memory;
 mod import;
 mod lab_hosts;
@@ -104,6 +105,8 @@ enum Bench {
     Import(import::Arguments),
     /// Compare the backup of a volume with restic, and measure the pause of a database
     Backup(backup::Arguments),
+    /// Measure the cost of a standby, and what PostgreSQL loses in a drain and in a power cut
+    Failover(failover::Arguments),
     /// Measure planning in a cluster of ten thousand nodes and a million tasks
     Plan,
     /// Run a helper process of another benchmark
@@ -175,6 +178,7 @@ fn main() -> Result<()> {
         Bench::Monitoring(arguments) => monitoring::run(&arguments),
         Bench::Import(arguments) => import::run(&arguments),
         Bench::Backup(arguments) => backup::run(&arguments),
+        Bench::Failover(arguments) => failover::run(&arguments),
         Bench::Plan => plan(),
         Bench::Role(role) => net::play(&role),
     }

@@ -27,6 +27,12 @@ pub fn warn_about_load() {
     }
 }
 
+/// Prints a value beside its target.
+pub fn print_verdict(label: &str, value: f64, limit: f64) {
+    let verdict = if value <= limit { "met" } else { "missed" };
+    println!("{label:<55} {value:>10.2}   at most {limit}: {verdict}");
+}
+
 /// Prints the table, and the memory of idle processes.
 pub fn print(plan: &ScalingOptions, peers: &[ScalingResult], drover: &ScalingResult, idle: &IdleMemory) {
     print!("\n{:<46} {:>14}", "", drover.title);
