@@ -29,7 +29,7 @@ pub enum Command {
         node: NodeId,
         label: String,
     },
-    /// For a copy whose node has been removed. `from` is that node, if the volume has several copies.
+    /// For a copy whose node has been removed, or whose standby can take over. `from` is that node, if the volume has several copies.
     RestoreVolume {
         name: String,
         from: Option<NodeId>,

@@ -88,6 +88,7 @@ kinds! {
     RouteUnsafe = "route-unsafe",
     RouteWithoutBackend = "route-without-backend",
     RunSkipped = "run-skipped",
+    StandbyStale = "standby-stale",
     StartFailed = "start-failed",
     StartStalled = "start-stalled",
     SubnetOverlap = "subnet-overlap",

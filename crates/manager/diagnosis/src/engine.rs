@@ -55,6 +55,7 @@ const VIEW_RULES: &[ViewRule] = &[
     network::traefik::problems,
     port::problems,
     volume::duplicates,
+    crate::standby::problems,
     |view| Vec::from_iter(network::ip_version::problem(view)),
     |view| Vec::from_iter(network::tunnel::problem(view)),
     |view| Vec::from_iter(network::defaults::advice(view)),

@@ -37,6 +37,7 @@ mod requests;
 mod restart;
 mod risk;
 mod rollback;
+mod standby;
 mod start;
 mod summary;
 mod symptom;

@@ -1,4 +1,4 @@
-//! Replicas that cannot reach their data, and volumes with several copies. No command of these remedies gives up data.
+//! Replicas that cannot reach their data, and volumes with several copies. No command of these remedies deletes data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -75,7 +75,10 @@ fn describe_removed(view: &View, copy: &UnavailableCopy, now: Timestamp) -> (Str
     let UnavailableCopy { volume, node, is_lost: _ } = copy;
     let cause =
         format!("the data of {} is on node {node}, which was removed", model::describe_binding(volume));
-    let restore = crate::backup::restore_advice(view, volume, *node, now)
+    let takeover = takeover_advice(view, copy);
+    let restore = takeover
+        .clone()
+        .or_else(|| crate::backup::restore_advice(view, volume, *node, now))
         .unwrap_or_else(|| format!("{}, and choose it with `volume bind`", manual_restore(volume)));
     let rejoin = match model::is_host_directory(volume) {
         true => "",
@@ -86,11 +89,25 @@ fn describe_removed(view: &View, copy: &UnavailableCopy, now: Timestamp) -> (Str
     let flag = if has_several { format!(" --node {node}") } else { String::new() };
     let text = format!("{rejoin}{restore}. To start without that data, use `volume rm {volume}{flag}`");
     let mut remedy = Remedy::new(text, "a restored volume lacks what was written after its backup");
-    if view.newest_backup(volume, *node).is_some() {
+    if takeover.is_some() {
+        remedy = with_takeover(remedy, volume);
+    } else if view.newest_backup(volume, *node).is_some() {
         let from = has_several.then_some(*node);
         remedy = remedy.command(Command::RestoreVolume { name: volume.clone(), from });
     }
     (cause, remedy)
+}
+
+/// Names the standby that can replace a copy which is lost, or whose node is down.
+fn takeover_advice(view: &View, copy: &UnavailableCopy) -> Option<String> {
+    let is_down = view.node(copy.node).is_some_and(|node| node.status.state == NodeState::Down);
+    let standby = view.usable_standby(&copy.volume, copy.node).filter(|_| copy.is_lost || is_down)?;
+    Some(format!("`volume restore` switches to its standby on {}", view.node(standby.node)?.name()))
+}
+
+fn with_takeover(remedy: Remedy, volume: &str) -> Remedy {
+    let risk = "the standby lacks the last writes, and a server that is only cut off keeps writing: power it off first";
+    Remedy::new(remedy.text, risk).command(Command::RestoreVolume { name: volume.to_owned(), from: None })
 }
 
 fn manual_restore(volume: &str) -> &'static str {
@@ -128,7 +145,12 @@ fn describe_unavailable(
     }
     // A node that is only drained or paused still has the data.
     let may_be_lost = *is_lost || node.status.state != NodeState::Ready;
-    if let Some(advice) = crate::backup::restore_advice(view, volume, node.id, now).filter(|_| may_be_lost) {
+    if let Some(advice) = takeover_advice(view, copy) {
+        remedy.text += &format!(". If that is lost, {advice}");
+        remedy = with_takeover(remedy, volume);
+    } else if let Some(advice) =
+        crate::backup::restore_advice(view, volume, node.id, now).filter(|_| may_be_lost)
+    {
         remedy.text += &format!(". If that is lost, {advice}");
         remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
     } else if remedy.proposal.is_none() {

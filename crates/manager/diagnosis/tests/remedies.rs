@@ -6,6 +6,8 @@
 mod audit;
 #[path = "remedies/backups.rs"]
 mod backups;
+#[path = "remedies/standbys.rs"]
+mod standbys;
 
 use std::sync::Arc;
 use std::time::Duration;
