@@ -14,6 +14,7 @@ mod database_layouts;
 mod disk_space;
 mod host_directories;
 mod postgres_faults;
+mod standbys;
 mod volume_access;
 mod volume_import;
 mod volume_listing;
