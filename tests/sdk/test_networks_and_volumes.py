@@ -104,6 +104,27 @@ class Volumes(TestCase):
         self.remove_later(worker.volumes.get("sent"))
         self.assertEqual(unpack([send(worker, "GET", f"{path}/export").content]), {"file": b"content"})
 
+    def test_standby_receives_a_round_and_is_promoted(self) -> None:
+        standby, copy = "1" * 24 + "3", "1" * 24 + "4"
+        path = f"/drover/standbys/{standby}"
+        source = send(manager, "POST", "/drover/volumes/followed/import", data=pack({"file": b"content"})).json()["ID"]
+        self.remove_later(manager.volumes.get("followed"))
+        request = {"Kind": "files", "Volumes": [{"Name": "followed", "SourceId": source, "Id": copy}]}
+
+        preparation = send(manager, "POST", f"{path}/prepare", json=request).json()
+        changes = send(manager, "POST", f"{path}/send", json=request).content
+        status = send(worker, "POST", f"{path}/receive", data=changes).json()
+        listed = send(worker, "GET", "/drover/standbys").json()
+        send(manager, "POST", f"{path}/index", data=send(worker, "GET", f"{path}/index").content)
+        promoted = send(worker, "POST", f"{path}/promote").json()
+        for client in (manager, worker):
+            send(client, "DELETE", path)
+
+        [volume] = worker.volumes.list(filters={"name": "followed"})
+        self.remove_later(volume)
+        self.assertEqual((preparation["Readiness"], listed, promoted["IsPromoted"]), ("ready", [status], True))
+        self.assertEqual(send(worker, "GET", f"/drover/volumes/{volume.name}/state").json()["ID"], copy)
+
     def test_imported_files_move_with_their_volume(self) -> None:
         send(manager, "POST", "/drover/volumes/moved/import", data=pack({"file": b"content"}))
 

@@ -37,6 +37,8 @@ pub struct RoundRequest {
     pub status: Option<StandbyStatus>,
 }
 
+impl crate::ignored_fields::RequestBody for RoundRequest {}
+
 /// Whether the primary's node can send a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

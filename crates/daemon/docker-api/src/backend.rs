@@ -19,6 +19,7 @@ mod monitoring;
 mod network;
 mod node;
 mod node_backup;
+mod standby;
 mod stream;
 mod swarm;
 mod swarm_import;
@@ -41,6 +42,7 @@ pub use monitoring::Monitoring;
 pub use network::{Networks, NodeNetworks};
 pub use node::NodeConnections;
 pub use node_backup::BackupOperations;
+pub use standby::Standbys;
 pub use stream::{ByteStream, Connection, Duplex, EventStream, ProgressStream};
 pub use swarm::{Backups, LocalState, Membership, RestoreRequest, Swarm};
 pub use swarm_import::SwarmImport;
@@ -51,9 +53,12 @@ pub use volume::{RemoteVolume, RemoteVolumes, Volumes};
 ///
 /// A client may disconnect at any time, and its operation is dropped then. Names are passed as the client wrote them:
 /// a name, an id or a prefix of an id.
-pub trait ContainerEngine: Containers + Archives + Execs + Networks + Volumes + EventSource {}
+pub trait ContainerEngine:
+    Containers + Archives + Execs + Networks + Volumes + Standbys + EventSource
+{
+}
 
-impl<T: Containers + Archives + Execs + Networks + Volumes + EventSource> ContainerEngine for T {}
+impl<T: Containers + Archives + Execs + Networks + Volumes + Standbys + EventSource> ContainerEngine for T {}
 
 /// What the daemon adds to its container engine: images, and the host as a node of a cluster.
 ///

@@ -40,6 +40,7 @@ const FILES: &[(&str, &str)] = files![
     "secrets",
     "services",
     "stack-plans",
+    "standbys",
     "swarm",
     "swarm-import",
     "system",

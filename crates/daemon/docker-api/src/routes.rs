@@ -68,6 +68,7 @@ mod service_runs;
 mod silence;
 mod stack_env;
 mod stack_plan;
+mod standby;
 mod stats;
 mod swarm;
 mod swarm_import;
@@ -173,6 +174,7 @@ fn all() -> Routes {
         .merge(volume::routes())
         .merge(volume_archive::routes())
         .merge(volume_transfer::routes())
+        .merge(standby::routes())
         .merge(cluster_volumes::routes())
         .merge(volume_binding::routes())
         .merge(volume_move::routes())

@@ -18,6 +18,7 @@ mod protocol;
 mod risks;
 mod secrets;
 mod services;
+mod standbys;
 mod support;
 mod swarm;
 mod tasks;

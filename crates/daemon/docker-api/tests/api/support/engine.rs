@@ -8,6 +8,7 @@ mod image;
 mod monitoring;
 mod network;
 mod node_backup;
+mod standby;
 mod swarm_import;
 mod system;
 mod volume;
