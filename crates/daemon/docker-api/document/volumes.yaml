@@ -398,10 +398,11 @@ components:
     VolumeSpace:
       type: object
       description: The disk space for the volumes of a node.
-      required: [UsedBytes]
+      required: [UsedBytes, IsEncrypted]
       properties:
         FreeBytes: {type: integer, description: The space that a transfer may fill; absent if it is unknown.}
         UsedBytes: {type: object, additionalProperties: {type: integer}, description: The space that each requested volume occupies.}
+        IsEncrypted: {type: boolean, description: Set if the volumes are on dm-crypt.}
 
     VolumesRemoved:
       type: object

@@ -160,7 +160,7 @@ impl VolumeService {
         run_blocking(move || {
             let measure = |name: String| volumes.allocated_bytes(&name).ok().map(|bytes| (name, bytes));
             let used_bytes = names.into_iter().filter_map(measure).collect();
-            VolumeSpace { free_bytes: volumes.free_bytes(), used_bytes }
+            VolumeSpace { free_bytes: volumes.free_bytes(), used_bytes, is_encrypted: volumes.is_encrypted() }
         })
         .await
     }

@@ -19,6 +19,7 @@ mod content;
 mod database_files;
 mod delivery;
 mod disk;
+mod encryption;
 mod error;
 mod fingerprint;
 mod first_owner;

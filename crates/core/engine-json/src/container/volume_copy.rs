@@ -54,4 +54,6 @@ pub struct VolumeSpace {
     pub free_bytes: Option<u64>,
     /// The space that the requested volumes occupy, by their names.
     pub used_bytes: BTreeMap<String, u64>,
+    /// Set if the volumes are on dm-crypt.
+    pub is_encrypted: bool,
 }

@@ -178,7 +178,11 @@ impl NodeVolumes for Nodes {
 
     async fn space(&self, node: NodeId, _names: &[String]) -> VolumeSpace {
         let is_full = node == id("small") && self.image_holders.lock().unwrap().contains(&node);
-        VolumeSpace { free_bytes: is_full.then_some(0), used_bytes: [(NAME.to_owned(), 1)].into() }
+        VolumeSpace {
+            free_bytes: is_full.then_some(0),
+            used_bytes: [(NAME.to_owned(), 1)].into(),
+            is_encrypted: false,
+        }
     }
 
     async fn ensure_images(
