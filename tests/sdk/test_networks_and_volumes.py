@@ -145,6 +145,11 @@ class Volumes(TestCase):
         self.assertEqual((list(space["UsedBytes"]), of_stack["Removed"]), (["distant"], []))
         self.assertEqual(worker.volumes.list(filters={"name": "^distant$"}), [])
 
+    def test_worker_reaches_the_host_of_the_manager(self) -> None:
+        address = manager.info()["Swarm"]["NodeAddr"]
+
+        self.assertEqual(send(worker, "GET", f"/drover/host-probe?address={address}:7946").json(), {"IsReached": True})
+
     def test_worker_inspects_its_paths(self) -> None:
         kinds = {"/etc": "directory", "/etc/passwd": "file", "/dev/null": "other", "/no/such": "missing"}
 

@@ -102,6 +102,14 @@ pub(crate) async fn restore(context: &mut Context, arguments: Restore) -> Result
     print_messages(context, messages)
 }
 
+/// Lets the standby of a volume take over from a node that is being retired, and shows the progress.
+pub async fn run_takeover(context: &mut Context, volume: &str, from: String) -> Result<()> {
+    let request = route(volume, "restore", "", Some(from)).with_flag("retire", true);
+    let lines = context.engine.post_lines(request).await?;
+    let messages = operation::follow(&mut context.console, lines).await?;
+    print_messages(context, messages)
+}
+
 pub(crate) async fn revert(context: &mut Context, Revert { copies, node }: Revert) -> Result<()> {
     let request = VolumeRevert { node, copies };
     let messages = operation::run(context, Route::new("/drover/volumes/revert"), &request).await?;

@@ -136,7 +136,7 @@ pub use node::{
     TlsInfo, read_availability,
 };
 pub use node_drain::{DrainForecast, DrainProgress};
-pub use node_retirement::{RetirementPlan, VolumeMove};
+pub use node_retirement::{HostProbe, RetirementPlan, VolumeMove, VolumeTakeover};
 pub use one_off::{OneOffCreated, OneOffRequest};
 pub use operation::{OperationLine, OperationProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};

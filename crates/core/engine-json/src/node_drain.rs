@@ -10,6 +10,9 @@ pub struct DrainForecast {
     pub warnings: Vec<String>,
     /// What happens to the other services with tasks on the node.
     pub changes: Vec<String>,
+    /// The moves to the nodes of standbys, which the client requests before the drain. The other fields assume them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<crate::VolumeMove>,
 }
 
 /// The progress of a drain.

@@ -25,6 +25,8 @@ impl DaemonPorts {
     pub const MANAGER_DEFAULT: u16 = 2377;
     /// The port from which other nodes read image content.
     pub const CONTENT: u16 = 7946;
+    /// The one of a host on which Swarm has that port.
+    const CONTENT_ALTERNATIVE: u16 = 7947;
     pub const REGISTRY_DEFAULT: u16 = 5000;
 
     /// Returns the ports of a daemon that listens on `configured` beside those that every daemon reserves.
@@ -37,6 +39,15 @@ impl DaemonPorts {
     pub fn of_node(node: &Node) -> Self {
         let plugins = node.description.as_ref().map(|description| description.engine.plugins.as_slice());
         Self::from_plugins(plugins.unwrap_or_default())
+    }
+
+    /// Returns the port from which other nodes read image content.
+    pub fn content(&self) -> u16 {
+        if self.reserved.contains(&Self::CONTENT_ALTERNATIVE) {
+            Self::CONTENT_ALTERNATIVE
+        } else {
+            Self::CONTENT
+        }
     }
 
     /// Returns the plugins that announce the ports.

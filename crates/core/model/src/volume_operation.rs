@@ -84,7 +84,7 @@ pub struct VolumeRestore {
     pub kind: RestoreKind,
     /// The id of the backup.
     pub backup: String,
-    /// The time of which the backup has the data, from format 7 on.
+    /// The time of which the backup or the standby has the data, from format 7 on.
     pub saved_at: Option<Timestamp>,
     pub volumes: Vec<RestoredVolume>,
     /// The name of the node on which they were saved.
@@ -97,6 +97,11 @@ impl VolumeRestore {
     /// Returns `true` if its copies come from host paths of the destination.
     pub fn is_adoption(&self) -> bool {
         self.volumes.iter().any(|volume| volume.adoption.is_some())
+    }
+
+    /// Returns `true` if its copies are those of a standby. No other revert has a time of its own.
+    pub fn is_takeover(&self) -> bool {
+        self.kind == RestoreKind::Revert && self.saved_at.is_some()
     }
 }
 

@@ -81,6 +81,16 @@ paths:
       responses:
         '200': {description: 'The node has left. Its entry and its volumes stay.'}
 
+  /drover/host-probe:
+    get:
+      operationId: probeHost
+      summary: Try for 1.5 s whether this host reaches another one, as a step of a takeover
+      x-drover-extension: true
+      parameters:
+        - {name: address, in: query, required: true, schema: {type: string}, description: An IP address with a TCP port.}
+      responses:
+        '200': {description: The result., content: {application/json: {schema: {$ref: '#/components/schemas/HostProbe'}}}}
+
 components:
   schemas:
     DrainForecast:
@@ -90,6 +100,7 @@ components:
       properties:
         Warnings: {type: array, items: {type: string}, description: What becomes unavailable.}
         Changes: {type: array, items: {type: string}, description: What happens to the other services on the node.}
+        Moves: {type: array, items: {$ref: '#/components/schemas/VolumeMove'}, description: 'The moves to the nodes of standbys, to request before the drain. The other fields assume them.'}
 
     DrainProgress:
       type: object
@@ -110,9 +121,25 @@ components:
       properties:
         Waiting: {type: array, items: {type: string}, description: What has to end before the plan is final.}
         Moves: {type: array, items: {$ref: '#/components/schemas/VolumeMove'}, description: The moves in their order.}
+        Takeovers: {type: array, items: {$ref: '#/components/schemas/VolumeTakeover'}, description: The standbys that take over from a node that is down.}
         Changes: {type: array, items: {type: string}, description: What happens to the services that keep their replicas.}
         Losses: {type: array, items: {type: string}, description: The data and the replicas that the cluster would lose.}
         Warnings: {type: array, items: {type: string}, description: 'Other effects, such as unused volumes that stay on the host.'}
+
+    VolumeTakeover:
+      type: object
+      description: The volumes that one standby takes over.
+      required: [Volume, Standby]
+      properties:
+        Volume: {type: string, description: 'The volume to name in the restore, with the parameter `retire`.'}
+        Standby: {type: string, description: A text with its node and the ages of its volumes.}
+
+    HostProbe:
+      type: object
+      description: The result of an attempt to connect to another host.
+      required: [IsReached]
+      properties:
+        IsReached: {type: boolean, description: Whether the host has accepted or refused the connection.}
 
     VolumeMove:
       type: object

@@ -251,8 +251,10 @@ paths:
     post:
       operationId: restoreVolume
       summary: Restore a volume, and those that were saved with it
+      description: Without `at`, `as` and `into`, the standby of an unavailable volume takes over if it is newer than the backup.
       x-drover-extension: true
       parameters:
+        - {name: retire, in: query, schema: {type: boolean}, description: 'Accept only a standby, and omit the command that returns to the former node.'}
         - {$ref: '#/components/parameters/restoreAt'}
         - {$ref: '#/components/parameters/restoreNode'}
         - {$ref: '#/components/parameters/restoreFrom'}

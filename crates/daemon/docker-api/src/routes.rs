@@ -73,6 +73,7 @@ mod stats;
 mod swarm;
 mod swarm_import;
 mod system;
+mod takeover;
 mod task;
 mod terminal;
 mod unsupported;
@@ -136,6 +137,7 @@ fn all() -> Routes {
         .merge(node::routes())
         .merge(node_drain::routes())
         .merge(node_retirement::routes())
+        .merge(takeover::routes())
         .merge(binary::routes())
         .merge(swarm_import::routes())
         .merge(node_backup::routes())

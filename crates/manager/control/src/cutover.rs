@@ -26,7 +26,7 @@ use std::time::Duration;
 
 pub use adoption::specs_after_adoption;
 pub use commands::{MoveRequest, Restored};
-pub use former_copies::revert_request;
+pub use former_copies::{UNDO_NOTE, revert_request};
 use model::{AttemptPhase, Cutover, CutoverStep, NodeId, TaskId, VolumeAction, VolumeId, VolumeOperation};
 use move_steps::MoveSteps;
 pub(crate) use record::{Records, is_gone};

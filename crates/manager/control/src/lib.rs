@@ -76,6 +76,7 @@ mod spec_change;
 mod stack_restore;
 mod stack_variables;
 mod stack_writes;
+mod takeover;
 mod target_ports;
 mod traefik;
 mod unsupported;
@@ -99,8 +100,9 @@ pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
-    AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, check_containers,
-    planned_migration_note, restarted_services, restore_destination, revert_request, specs_after_adoption,
+    AwaitedReplicas, CutoverProgress, MoveRequest, Restored, UNDO_NOTE, accompanies, bound_replicas,
+    check_containers, planned_migration_note, restarted_services, restore_destination, revert_request,
+    specs_after_adoption,
 };
 pub use dns_name::suspended_dns_names;
 pub use dry_run::DryRun;
@@ -113,7 +115,7 @@ pub use kept_settings::{drops_project_paths, keep_project_data, keep_settings};
 pub use manual_scaling::scaled_replicas;
 pub use network::is_used;
 pub use node_drain::Quorum;
-pub use node_retirement::{Retirement, RetirementOptions, RetirementSpace};
+pub use node_retirement::{Retirement, RetirementOptions, RetirementSpace, plan_standby_moves};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::{add_network_defaults, check_proxy_subnet};
 pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};
@@ -129,6 +131,7 @@ pub use service::spec_warnings;
 pub use spec_change::scale_down_warning;
 pub use stack_restore::{is_stack_removed, missing_data_error};
 pub use stack_writes::{StackWrites, WriteProgress};
+pub use takeover::{Takeover, TakeoverEvidence, plan_takeover, standbys_of_unavailable_copies};
 pub use user::{NewUserCredentials, UserRenewal};
 pub use volume_bind::BindRequest;
 pub use volume_nodes::{

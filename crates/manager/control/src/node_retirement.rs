@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{RetirementPlan, VolumeMove};
+use engine_json::{RetirementPlan, VolumeMove, VolumeTakeover};
 use model::{DrainMode, Node, NodeId, NodeState, NodeVolume, Role, Timestamp};
 use orchestrator::Copies;
 use safety::{VolumeCopy, VolumeCopyStatus, volume_copies, volume_release};
@@ -13,7 +13,7 @@ use store::{Change, View};
 
 use crate::cutover::group::Group;
 use crate::cutover::move_plan::lack_of_room;
-use crate::{Control, Error, PlacedCopy, find, node, node_drain};
+use crate::{Control, Error, PlacedCopy, Takeover, find, node, node_drain};
 
 /// The plan for a node, without the effects of its drain.
 pub struct Retirement {
@@ -29,6 +29,8 @@ pub struct RetirementOptions {
     /// The node's volumes that standalone containers mount, each with the name of one of these. They cannot move.
     pub standalone_volumes: BTreeMap<String, String>,
     pub space: RetirementSpace,
+    /// The standbys that may take over from the node.
+    pub takeovers: Vec<Takeover>,
 }
 
 /// The disk space that nodes have told.
@@ -91,6 +93,9 @@ fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -
             retirement.plan.warnings.push(warning);
         }
     }
+    for takeover in &options.takeovers {
+        retirement.add_takeover(takeover, now)?;
+    }
     retirement.add_remaining_data();
     retirement.add_images();
     retirement.plan.waiting.extend(unfinished_operations(view, node));
@@ -98,6 +103,25 @@ fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -
     let drain = node_drain::drain_changes(&retirement.view, &node.id.to_string(), options.drain_mode)?;
     retirement.apply(drain, now)?;
     Ok(retirement)
+}
+
+/// Plans the moves of a drain: those of the volumes whose standby is on a node that accepts them.
+pub fn plan_standby_moves(view: View, node: NodeId, now: Timestamp) -> Result<Retirement, Error> {
+    let mut copies = PlacedCopy::all(&view);
+    copies.retain(|copy| copy.node == node && view.is_node_up(node));
+    let mut drain = Retirement { node, plan: RetirementPlan::default(), view };
+    for copy in copies {
+        let Some(target) = drain.view.usable_standby(&copy.name, node).map(|it| it.node.to_string()) else {
+            continue;
+        };
+        let mut trial = Retirement { node, plan: RetirementPlan::default(), view: drain.view.clone() };
+        trial.add_move(&copy.name, &mut RetirementSpace::default(), now)?;
+        if let Some(planned) = trial.plan.moves.pop().filter(|planned| planned.node_id == target) {
+            drain.plan.moves.push(VolumeMove { fallbacks: Vec::new(), ..planned });
+            drain.view = trial.view;
+        }
+    }
+    Ok(drain)
 }
 
 /// Returns `true` for a bound copy, and for the only copy of files that no service uses. The unbound volume of a
@@ -174,6 +198,19 @@ impl Retirement {
         self.apply(changes, now)
     }
 
+    /// Adds a takeover, which has the effect of a move on the rest of the plan.
+    fn add_takeover(&mut self, takeover: &Takeover, now: Timestamp) -> Result<(), Error> {
+        let names: BTreeSet<String> = takeover.instants.keys().cloned().collect();
+        let Some((volume, target)) = names.first().zip(self.view.node(takeover.standby.node)) else {
+            return Ok(());
+        };
+        let changes = move_changes(&self.view, &names, self.source(), target);
+        let standby = takeover.describe(&self.view, now);
+        self.plan.takeovers.push(VolumeTakeover { volume: volume.clone(), standby });
+        self.plan.warnings.extend(takeover.former_host_note(&self.view));
+        self.apply(changes, now)
+    }
+
     /// Adds the bound data that no move takes along.
     fn add_remaining_data(&mut self) {
         self.plan.losses.extend(volume_release::describe(&self.view, self.source()));
@@ -224,13 +261,15 @@ fn ranked_destinations<'a>(view: &'a View, source: &Node, group: &Group) -> Vec<
     let is_related = |volume: &&NodeVolume| group.replicas.is_empty() && volume.stack() == stack;
     // A former copy follows its volume, so that one `volume revert` finds all copies of a restore.
     let original = group.names.first().and_then(|name| model::parse_inactive_name(name));
+    let standby = group.names.iter().find_map(|name| view.usable_standby(name, source.id)).map(|it| it.node);
     let mut nodes: Vec<&Node> = view.nodes().map(|node| &**node).filter(accepts).collect();
     nodes.sort_by_cached_key(|node| {
         let volumes = || node.description.iter().flat_map(|description| description.volumes.local());
         let tasks = view.tasks_on_node(node.id).filter(|task| task.is_live()).count();
         let has_original = original.is_some_and(|(name, _)| node.has_volume(name));
         let related = volumes().filter(is_related).count();
-        (node.has_disk_pressure(), Reverse((has_original, related)), volumes().count(), tasks)
+        let has_standby = standby == Some(node.id);
+        (node.has_disk_pressure(), Reverse((has_standby, has_original, related)), volumes().count(), tasks)
     });
     nodes
 }
@@ -281,6 +320,7 @@ mod tests {
     use testkit::notation::{self, NOW, parse};
 
     use super::*;
+    use crate::takeover::tests::{plan as planned_takeover, with_standby};
 
     const DATABASE: &str = "bound data a:x=db.1 | db volume=data : 1→a running";
 
@@ -292,7 +332,12 @@ mod tests {
             used_bytes: [("big".to_owned(), 40), ("huge".to_owned(), 50)].into(),
             free_bytes: [(notation::node("tiny").id, 20), (notation::node("small").id, 60)].into(),
         };
-        let options = RetirementOptions { drain_mode: DrainMode::Graceful, standalone_volumes, space };
+        let options = RetirementOptions {
+            drain_mode: DrainMode::Graceful,
+            standalone_volumes,
+            space,
+            takeovers: Vec::new(),
+        };
         let plan = plan(view, view.node(notation::node("a").id).unwrap(), &options, NOW).unwrap().plan;
         let moves =
             plan.moves.iter().map(|it| format!("{} {:?} to {}", it.volume, it.other_volumes, it.node));
@@ -374,6 +419,7 @@ mod tests {
                 drain_mode: DrainMode::Graceful,
                 standalone_volumes: BTreeMap::new(),
                 space,
+                takeovers: Vec::new(),
             };
 
             let moves =
@@ -442,6 +488,38 @@ mod tests {
 
             assert_lines_start_with(&view, expected);
         }
+    }
+
+    #[test]
+    fn retirement_prefers_the_node_of_the_standby_and_a_drain_moves_only_there() {
+        for (nodes, retired, drained) in [
+            ("node a volume=data:x | node b | node s volume=z", "data [] to s", &["s"][..]),
+            ("node a volume=data:x | node b | node s drain", "data [] to b", &[]),
+            ("node a volume=data:x | node b | node s down", "data [] to b", &[]),
+        ] {
+            let view = with_standby(nodes);
+            assert_lines_start_with(&view, &[retired]);
+
+            let moves = plan_standby_moves(view, notation::node("a").id, NOW).unwrap().plan.moves;
+
+            assert_eq!(Vec::from_iter(moves.iter().map(|it| it.node.as_str())), drained, "{nodes}");
+        }
+    }
+
+    #[test]
+    fn volume_of_a_node_that_is_down_is_no_loss_if_its_standby_takes_over() {
+        let view = with_standby("node a down volume=data:x | node s");
+        let options = RetirementOptions {
+            drain_mode: DrainMode::Graceful,
+            standalone_volumes: BTreeMap::new(),
+            space: RetirementSpace::default(),
+            takeovers: Vec::from_iter(planned_takeover(&view, &[]).unwrap()),
+        };
+
+        let plan = plan(&view, view.node(notation::node("a").id).unwrap(), &options, NOW).unwrap().plan;
+
+        assert_eq!(plan.takeovers[0].standby, "the standby on node s (data: 4 seconds old)");
+        assert!(plan.losses.is_empty(), "{:?}", plan.losses);
     }
 
     #[test]

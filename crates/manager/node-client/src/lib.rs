@@ -23,6 +23,7 @@ mod project_delivery;
 mod responses;
 mod standby;
 mod swarm;
+mod takeover;
 mod usage;
 mod volume;
 mod volume_move;

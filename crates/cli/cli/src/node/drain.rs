@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Context, Error, ExitError, Route, percent_encode_path};
-use engine_json::{DrainForecast, DrainProgress, Node};
+use container_cli::volume_binding;
+use engine_json::{DrainForecast, DrainProgress, Node, VolumeMove};
 use format::duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -49,9 +50,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let name = resolve(context, &arguments.node).await?;
     let node: Node = context.engine.get(Route::new(format!("/nodes/{}", percent_encode_path(&name)))).await?;
     let path = format!("/drover/nodes/{}/drain", node.id);
-    show_forecast(context, &path, &arguments.options).await?;
+    let moves = show_forecast(context, &path, &arguments.options).await?;
     if arguments.dry_run {
         return Ok(());
+    }
+    for VolumeMove { volume, node_id, .. } in moves {
+        let result = volume_binding::run_move(context, &volume, &node_id, &[], Some(node.id.clone())).await;
+        result
+            .with_context(|| format!("node {name} was not drained, since volume {volume} has not moved"))?;
     }
     let activate = format!("`drover node update --availability active {name}`");
     let mut waiting = Vec::new();
@@ -73,15 +79,22 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Err(ExitError { code, message: lines.join("\n") }.into())
 }
 
-async fn show_forecast(context: &mut Context, path: &str, options: &Options) -> Result<()> {
+/// Prints the forecast, and returns the moves that precede the drain.
+async fn show_forecast(context: &mut Context, path: &str, options: &Options) -> Result<Vec<VolumeMove>> {
     let route = Route::new(format!("{path}/forecast")).with_flag("immediate", options.immediate);
-    let DrainForecast { warnings, changes } = context.engine.get(route).await?;
-    if warnings.is_empty() && changes.is_empty() {
+    let DrainForecast { warnings, changes, moves } = context.engine.get(route).await?;
+    for VolumeMove { volume, other_volumes, node, .. } in &moves {
+        let others: String = other_volumes.iter().map(|other| format!(", {other}")).collect();
+        context
+            .console
+            .write_line(&format!("move volume {volume}{others} to {node}, which has its standby"))?;
+    }
+    if warnings.is_empty() && changes.is_empty() && moves.is_empty() {
         context.console.write_line("Nothing becomes unavailable.")?;
     }
     changes.iter().try_for_each(|change| context.console.write_line(change))?;
     warnings.iter().for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
-    Ok(())
+    Ok(moves)
 }
 
 /// Drains a node, and returns `false` if its host cannot be rebooted within the timeout. `waiting` has the current reasons, each

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode_path};
 use container_cli::volume_binding;
-use engine_json::{Info, Node, RetirementPlan, VolumeMove};
+use engine_json::{Info, Node, RetirementPlan, VolumeMove, VolumeTakeover};
 use provision_cli::retirement::{self, FirewallStep, Logins};
 use tokio::time::{Instant, sleep};
 
@@ -41,6 +41,7 @@ pub struct Arguments {
 }
 
 enum Step {
+    Takeover(VolumeTakeover),
     Move(VolumeMove),
     Drain,
     Demote,
@@ -71,6 +72,7 @@ fn is_manager(node: &Node) -> bool {
 impl Step {
     fn describe(&self, name: &str) -> String {
         match self {
+            Self::Takeover(VolumeTakeover { standby, .. }) => format!("{name}: switch to {standby}"),
             Self::Move(VolumeMove { volume, other_volumes, node, .. }) => {
                 let others: String = other_volumes.iter().map(|other| format!(", {other}")).collect();
                 format!("{name}: move volume {volume}{others} to {node}")
@@ -133,7 +135,7 @@ impl Retirement {
     /// Shows the plan, and returns its steps.
     async fn plan(&mut self, context: &mut Context) -> Result<Vec<Step>> {
         let plan = self.final_plan(context).await.map_err(|error| anyhow!("{error:#}\n{UNCHANGED}"))?;
-        let RetirementPlan { moves, changes, losses, mut warnings, waiting: _ } = plan;
+        let RetirementPlan { moves, takeovers, changes, losses, mut warnings, waiting: _ } = plan;
         if is_manager(&self.node) {
             warnings.extend(
                 known_managers::warnings(context, &self.node, self.context_address.as_deref()).await?,
@@ -148,7 +150,8 @@ impl Retirement {
             warnings
                 .push("the node is down; if its host returns, run `drover swarm leave --force` there".into());
         }
-        let steps = steps(&self.node, moves, firewalls);
+        let takeovers = takeovers.into_iter().map(Step::Takeover);
+        let steps = Vec::from_iter(takeovers.chain(steps(&self.node, moves, firewalls)));
         context.console.write_line("Plan:")?;
         for step in &steps {
             context.console.write_line(&format!("  {}", step.describe(&self.arguments.node)))?;
@@ -238,6 +241,9 @@ impl Retirement {
     async fn apply(&mut self, context: &mut Context, step: Step) -> Result<()> {
         let id = self.node.id.clone();
         match step {
+            Step::Takeover(VolumeTakeover { volume, .. }) => {
+                volume_binding::run_takeover(context, &volume, id).await
+            }
             Step::Move(VolumeMove { volume, node_id, fallbacks, .. }) => {
                 volume_binding::run_move(context, &volume, &node_id, &fallbacks, Some(id)).await
             }

@@ -29,7 +29,7 @@ pub(super) fn of_node(
     should_stop: &dyn Fn() -> bool,
 ) -> DrainForecast {
     let DrainEffects { lost_replicas, warnings, changes } = effects(view, node, now, should_stop);
-    DrainForecast { warnings: [lost_replicas, warnings].concat(), changes }
+    DrainForecast { warnings: [lost_replicas, warnings].concat(), changes, moves: Vec::new() }
 }
 
 /// Returns the effects of the drain of a node, which is drained in the view but still has its tasks.

@@ -1,6 +1,6 @@
 //! Routes that drain a node before maintenance.
 
-use control::{Quorum, find};
+use control::{Quorum, Retirement, find};
 use engine_json as json;
 use model::{Availability, DrainMode, Node, NodeState};
 use store::View;
@@ -70,12 +70,16 @@ async fn forecast(app: App, Name(id): Name, query: Query) -> RouteResult {
     let mut trial = control.dry_run().await?;
     trial.drain_node(&id, mode(&query))?;
     let view = trial.into_view();
+    let node_id = find::node(&view, &id)?.id;
+    let Retirement { plan, view, node: _ } =
+        control::plan_standby_moves(view, node_id, control.proposer().now())?;
     let node = find::node(&view, &id)?;
-    let (drained, node_id) = (view.clone(), node.id);
+    let drained = view.clone();
     let mut forecast = dry_run_pool::forecast(move |should_stop| {
         drain_forecast::of_node(&drained, node_id, json::Time::now().into(), should_stop)
     })
     .await?;
+    forecast.moves = plan.moves;
     forecast.warnings.extend(container_warnings(&app, node).await);
     forecast.warnings.extend(quorum_warning(control.quorum_without(&view, node.id)));
     forecast.warnings.extend(dns_records::withdrawal(&view, node, control.proposer().now()).warnings);

@@ -1,6 +1,6 @@
 //! The routes that `node retire` needs beside those of moves, drains and nodes.
 
-use control::{NodeVolumes as _, Retirement, RetirementOptions, RetirementSpace, find};
+use control::{NodeVolumes as _, Retirement, RetirementOptions, RetirementSpace, Takeover, find};
 use engine_json as json;
 use futures_util::future::join_all;
 use model::Node;
@@ -11,7 +11,7 @@ use super::route_table::Routes;
 use super::{drain_forecast, dry_run_pool, node_drain};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
-use crate::respond;
+use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Administer, "/drover/nodes/{id}/retirement", plan).post(
@@ -36,9 +36,12 @@ async fn plan(app: App, Name(id): Name, query: Query) -> RouteResult {
         .map(|error| format!("the node to answer, or to be marked as down: {error}"));
     let (containers, standalone_volumes) = standalone.unwrap_or_default();
     let space = measure_space(&app, &current, node).await;
-    let options = RetirementOptions { drain_mode: node_drain::mode(&query), standalone_volumes, space };
+    let (takeovers, refusals) = plan_takeovers(&app, &current, node).await?;
+    let options =
+        RetirementOptions { drain_mode: node_drain::mode(&query), standalone_volumes, space, takeovers };
     let Retirement { node, mut plan, view } = app.control()?.plan_retirement(&id, &options).await?;
     plan.waiting.extend(waiting);
+    plan.losses.extend(refusals);
     plan.warnings
         .extend(containers.iter().map(|name| format!("standalone container {name} stays on the host")));
     if let Some(drained) = view.node(node) {
@@ -54,6 +57,27 @@ async fn plan(app: App, Name(id): Name, query: Query) -> RouteResult {
     plan.losses.extend(effects.lost_replicas);
     plan.warnings.extend(effects.warnings);
     Ok(respond::ok(&plan))
+}
+
+/// Returns the takeovers from a node that is down, and the reasons why other standbys of it cannot take over.
+async fn plan_takeovers(
+    app: &App,
+    view: &View,
+    source: &Node,
+) -> Result<(Vec<Takeover>, Vec<String>), ApiError> {
+    let mut standbys = control::standbys_of_unavailable_copies(view);
+    standbys.retain(|standby| standby.source == source.id && !view.is_node_up(source.id));
+    let (control, nodes) = (app.control()?, VolumeClient(app.nodes.clone()));
+    let calls: Vec<_> = standbys.iter().map(|standby| nodes.plan_takeover(&control, standby)).collect();
+    let (mut takeovers, mut refusals) = (Vec::new(), Vec::new());
+    for result in join_all(calls).await {
+        match result {
+            Ok(takeover) => takeovers.extend(takeover),
+            Err(error) => refusals.push(format!("a standby cannot take over: {error}")),
+        }
+    }
+    refusals.dedup();
+    Ok((takeovers, refusals))
 }
 
 /// Asks a node for the sizes of its volumes, and the others for their free space.

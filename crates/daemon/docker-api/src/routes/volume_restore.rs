@@ -1,4 +1,4 @@
-//! Restoring volumes from a backup.
+//! Restoring volumes from a backup or a standby.
 
 use backup_schedule::restore_plan::{VolumeRequest, describe_restore};
 use control::{OperationClient, Restored};
@@ -10,6 +10,7 @@ use store::View;
 use super::backup_target::{configured, current_view};
 use super::recovery::parse_at;
 use super::route_table::Routes;
+use super::takeover::{self, FormerNode};
 use super::volume_move::{api_error, client_state, to_progress};
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::permission::Permission;
@@ -46,6 +47,9 @@ pub(super) async fn destination(
 async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
     let request = parse_request(name, &query, &view)?;
+    if let Some(planned) = takeover::plan(&app, &view, &request).await? {
+        return Ok(respond::ok(&takeover::preview(&view, &planned)));
+    }
     let (manifests, unreadable) = app.backend.backups()?.list_all(configured(&view)?).await?;
     let manifest = request.choose(&view, &manifests, &unreadable).map_err(api_error)?;
     let restore = request.to_restore(&view, &manifest).map_err(api_error)?;
@@ -55,7 +59,19 @@ async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
-    let (request, target) = (parse_request(name, &query, &view)?, configured(&view)?.clone());
+    let request = parse_request(name, &query, &view)?;
+    let former_node = if query.flag("retire") { FormerNode::Retired } else { FormerNode::Kept };
+    if let Some(planned) = takeover::plan(&app, &view, &request).await? {
+        return Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+            takeover::run(&app, &planned, former_node, &reporter).await
+        }));
+    }
+    // The user has confirmed the age of a standby, not that of a backup.
+    if former_node == FormerNode::Retired {
+        let message = format!("no standby can take over volume {} any more", request.name);
+        return Err(ApiError::new(Status::Conflict, message));
+    }
+    let target = configured(&view)?.clone();
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
         let (manifests, unreadable) = app.backend.backups()?.list_all(&target).await?;
         let view = current_view(&app).await?;

@@ -14,6 +14,9 @@ use super::{bound_replicas, random_id};
 use crate::volume_bind::refusal;
 use crate::{Error, find};
 
+/// The start of the note with the commands that undo a restore.
+pub const UNDO_NOTE: &str = "to undo this, run:";
+
 /// Returns the request that activates former copies of a node. A copy has an inactive name, or still that of its volume.
 pub fn revert_request(view: &View, node: &str, copies: &[String]) -> Result<VolumeRestore, Error> {
     let node = find::node(view, node)?.id;
@@ -98,7 +101,7 @@ pub(super) fn describe(view: &View, copies: &[(&ReplacedCopy, String)]) -> Vec<S
         );
     }
     if !commands.is_empty() {
-        lines.push(format!("to undo this, run: {}", commands.join(" && ")));
+        lines.push(format!("{UNDO_NOTE} {}", commands.join(" && ")));
     }
     lines
 }

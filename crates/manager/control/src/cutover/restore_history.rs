@@ -26,7 +26,7 @@ pub(super) fn record(
     for change in changes {
         let Change::Put(Object::VolumeBinding(binding)) = change else { continue };
         let Some(volume) = request.volumes.iter().find(|it| it.name == binding.name) else { continue };
-        let saved_at = if request.kind == RestoreKind::Revert {
+        let saved_at = if request.kind == RestoreKind::Revert && !request.is_takeover() {
             Some(binding.replaced_at(&inactive_name(&volume.name, attempt.new_ids[&volume.name])))
         } else {
             saved_at(request, volume)
@@ -44,7 +44,8 @@ pub(super) fn record(
 
 /// The data of another volume, or an empty one, has none of the writes to this volume.
 fn saved_at(request: &VolumeRestore, volume: &RestoredVolume) -> Option<Timestamp> {
-    request.saved_at.map(|time| if volume.source == volume.name { time } else { PastRestore::UNRELATED })
+    let is_own = volume.source == volume.name || request.is_takeover();
+    request.saved_at.map(|time| if is_own { time } else { PastRestore::UNRELATED })
 }
 
 /// Describes the migrations that restoring a volume from a backup would undo now.

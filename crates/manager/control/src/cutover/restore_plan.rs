@@ -112,16 +112,21 @@ fn ranked_nodes(view: &View, request: &VolumeRestore) -> Vec<NodeId> {
 
 /// Refuses to replace other copies than the kind of the restore allows.
 fn check_replaceable(view: &View, request: &VolumeRestore) -> Result<(), Error> {
+    let is_unavailable =
+        |volume: &RestoredVolume| bound_copy(view, volume).is_some_and(|copy| copy.is_unavailable(view));
+    // A standby replaces all of its volumes, also if only one is lost.
+    let is_needless_takeover = request.is_takeover() && !request.volumes.iter().any(is_unavailable);
     for volume in &request.volumes {
         let name = &volume.name;
         let exists =
             || view.volume_binding(name).is_some() || view.nodes().any(|it| it.volume(name).is_some());
-        let is_unavailable = || bound_copy(view, volume).is_some_and(|copy| copy.is_unavailable(view));
         if request.kind == RestoreKind::Create && exists() {
             return Err(refusal(format!("a volume {name} exists: choose another name")));
         }
         // The earlier operations of the command may have taken hours.
-        if request.kind == RestoreKind::ReplaceUnavailable && !is_unavailable() {
+        if is_needless_takeover
+            || (request.kind == RestoreKind::ReplaceUnavailable && !is_unavailable(volume))
+        {
             return Err(refusal("its node has returned, or another command has restored it".to_owned()));
         }
     }

@@ -198,6 +198,8 @@ impl RestoreSteps<'_> {
         }
         notes.extend(restore_history::migration_note(&control.view(), self.request));
         notes.extend(former_copies::describe(&control.view(), &kept));
+        let source = self.attempt.replaced.iter().find(|copy| copy.was_bound).map(|copy| copy.node);
+        notes.extend(crate::takeover::former_host_note(&control.view(), self.request, source));
         notes
     }
 
