@@ -39,6 +39,7 @@ const CONTROLLERS: &[fn(&mut Context) -> Loop] = &[
     dns_records,
     backups,
     volume_operations,
+    standbys,
     state_history,
     autoscaler,
     check_requests,
@@ -125,6 +126,10 @@ fn volume_operations(context: &mut Context) -> Loop {
     let replaced = context.resources.volume_access.clone();
     let (nodes, backups) = replaced.unwrap_or((Arc::new(VolumeClient(client)), Arc::new(source)));
     control.run_operation_controller(nodes, backups).boxed()
+}
+
+fn standbys(context: &mut Context) -> Loop {
+    standby::run(context.proposer(), NodeClient::new(context.dispatcher.clone())).boxed()
 }
 
 fn autoscaler(context: &mut Context) -> Loop {

@@ -1,0 +1,18 @@
+//! The standbys of volumes: which groups have one, on which node, and when its rounds run.
+//!
+//! [`run`] is the controller of the leader. Its decisions are pure: `group` finds the volumes that want a standby,
+//! `placement` chooses the node, `schedule` the jobs that are due, and `records` the changes to the cluster state.
+//!
+//! It reads no files. Nodes send and apply the rounds, and limit the pauses of writers.
+
+mod calls;
+mod controller;
+mod group;
+mod observation;
+mod placement;
+mod records;
+#[cfg(test)]
+mod samples;
+mod schedule;
+
+pub use controller::run;
