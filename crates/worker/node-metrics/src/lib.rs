@@ -22,6 +22,7 @@ mod procfs;
 mod reading;
 mod responses;
 mod slowdown;
+mod standby_metrics;
 pub mod trace_export;
 
 pub use history::{SeriesSubject, UsageQuery};

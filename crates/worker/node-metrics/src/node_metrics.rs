@@ -20,7 +20,7 @@ use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 use crate::history::{History, UsageQuery, slot};
 use crate::layer_sizes::LayerSizes;
 use crate::reading::{HostFiles, Reading, Subject, UsageBetween};
-use crate::{balancer_metrics, container_metrics, host_metrics, ingress_metrics};
+use crate::{balancer_metrics, container_metrics, host_metrics, ingress_metrics, standby_metrics};
 
 /// The age up to which a reading counts as current. However many clients ask, counters are read once in this time.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
@@ -54,11 +54,13 @@ impl NodeMetrics {
         let (containers, ports) = (self.containers().await, self.ports().await);
         let dataplane = self.dataplane.clone();
         let layer_sizes = self.state().layer_sizes.latest(&self.engine, &containers);
+        let standbys = self.engine.standbys().await;
         let writing = spawn_blocking(move || {
             container_metrics::write(&mut encoder, &containers, &layer_sizes);
             ingress_metrics::write(&mut encoder, &ports);
             // A process that runs and does not answer was reported with the ports.
             balancer_metrics::write(&mut encoder, &dataplane.service_counters().unwrap_or_default());
+            standby_metrics::write(&mut encoder, &standbys, engine_json::Time::now());
             host_metrics::write(&mut encoder);
             encoder
         });
