@@ -1,12 +1,14 @@
 //! `volume ls` and `volume inspect`: the volumes of this node, or the copies on all nodes.
 
+use std::time::Duration;
+
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use clap::Args;
 use client::{Context, Route, inspect, parse_filters, percent_encode_path};
 use engine_json::Filters;
-use engine_json::container::{Volume, VolumeCopy, VolumeCopyList, VolumeList};
-use format::{Listing, natural, size};
+use engine_json::container::{Volume, VolumeCopy, VolumeCopyList, VolumeList, VolumeStandby};
+use format::{Listing, duration, natural, size};
 use serde_json::{Value, json};
 
 /// Arguments of `volume inspect`.
@@ -156,9 +158,20 @@ async fn list_copies(context: &mut Context, arguments: Ls) -> Result<()> {
         let names: String = copies.iter().map(|copy| format!("{}\n", copy.name)).collect();
         return Ok(context.console.write(&names)?);
     }
-    let rows = copies.into_iter().map(copy_row).collect();
+    let has_standbys = copies.iter().any(|copy| copy.standby.is_some());
+    let columns = if has_standbys { COPY_COLUMNS } else { &COPY_COLUMNS[..COPY_COLUMNS.len() - 1] };
+    // A template may name the standby whether or not a volume has one.
+    let is_named = arguments.format.as_ref().is_some_and(|format| format.contains(".Standby"));
+    let rows = copies.into_iter().map(|copy| {
+        let standby = copy.standby.as_ref().map(describe_standby).unwrap_or_default();
+        let mut row = copy_row(copy);
+        if has_standbys || is_named {
+            row["Standby"] = standby.into();
+        }
+        row
+    });
     let output =
-        Listing { columns: COPY_COLUMNS, extra: COPY_EXTRA, rows }.render(arguments.format.as_deref())?;
+        Listing { columns, extra: COPY_EXTRA, rows: rows.collect() }.render(arguments.format.as_deref())?;
     Ok(context.console.write(&output)?)
 }
 
@@ -172,16 +185,20 @@ async fn fetch_copies(context: &mut Context, filters: &Filters) -> Result<Vec<Vo
     Ok(volumes)
 }
 
+/// The last one is shown only if a volume has a standby.
 const COPY_COLUMNS: &[(&str, &str)] = &[
     ("Name", "VOLUME NAME"),
     ("Node", "NODE"),
     ("NodeState", "NODE STATE"),
     ("Status", "STATUS"),
     ("Replicas", "REPLICAS"),
+    ("Standby", "STANDBY"),
 ];
-const COPY_EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("NodeID", "NODE ID")];
+const COPY_EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("NodeID", "NODE ID"), ("Standby", "STANDBY")];
 
-fn copy_row(VolumeCopy { name, id, node, node_id, node_state, status, replicas }: VolumeCopy) -> Value {
+fn copy_row(
+    VolumeCopy { name, id, node, node_id, node_state, status, replicas, standby: _ }: VolumeCopy,
+) -> Value {
     json!({
         "ID": id,
         "Name": name,
@@ -191,4 +208,35 @@ fn copy_row(VolumeCopy { name, id, node, node_id, node_state, status, replicas }
         "Replicas": replicas.join(","),
         "Status": status,
     })
+}
+
+fn describe_standby(VolumeStandby { node, state, age_seconds, received_bytes }: &VolumeStandby) -> String {
+    let details = [
+        age_seconds.map(|seconds| duration::human(Duration::from_secs(seconds)).to_lowercase()),
+        received_bytes.map(|bytes| size::decimal(i64::try_from(bytes).unwrap_or(i64::MAX))),
+        (state != VolumeStandby::FOLLOWING).then(|| state.clone()),
+    ];
+    let details = details.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    format!("{node} ({})", if details.is_empty() { "age unknown" } else { details.as_str() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn standby_is_described_by_what_is_known_of_it() {
+        for (state, age_seconds, expected) in [
+            ("following", Some(4), "w2 (4 seconds, 12B)"),
+            ("failing", Some(70), "w2 (about a minute, 12B, failing)"),
+            ("copying", None, "w2 (copying)"),
+            ("following", None, "w2 (age unknown)"),
+        ] {
+            let received_bytes = age_seconds.and(Some(12));
+            let standby =
+                VolumeStandby { node: "w2".into(), state: state.into(), age_seconds, received_bytes };
+
+            assert_eq!(describe_standby(&standby), expected);
+        }
+    }
 }

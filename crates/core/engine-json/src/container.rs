@@ -60,7 +60,7 @@ pub use top::Top;
 pub use update::{UpdateBody, UpdateResponse};
 pub use usage_summary::UsageSummary;
 pub use volume::{Volume, VolumeBody, VolumeImported, VolumeList, VolumeState, VolumeUsage};
-pub use volume_copy::{VolumeCopy, VolumeCopyList, VolumeSpace, VolumesRemoved};
+pub use volume_copy::{VolumeCopy, VolumeCopyList, VolumeSpace, VolumeStandby, VolumesRemoved};
 pub use wait::{WaitError, WaitResponse};
 
 /// The label of a container that has the id of its task.

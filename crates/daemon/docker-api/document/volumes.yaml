@@ -364,6 +364,17 @@ components:
         NodeState: {type: string, description: 'The state of the node, such as `ready` or `down`, or `removed`. `Node` then is its id.'}
         Status: {type: string, enum: [bound, pending, lost, unbound, empty, unfinished move, mount options]}
         Replicas: {type: array, items: {type: string}, description: 'The replicas that use the copy, such as `db.1`.'}
+        Standby: {$ref: '#/components/schemas/VolumeStandby'}
+
+    VolumeStandby:
+      type: object
+      description: The standby of a bound copy.
+      required: [Node, State]
+      properties:
+        Node: {type: string, description: The name of its node.}
+        State: {type: string, enum: [copying, following, failing, diverged]}
+        AgeSeconds: {type: integer, description: 'The age of its data; absent during the first round, and if its node does not answer.'}
+        ReceivedBytes: {type: integer, description: 'The traffic of all rounds, for all volumes of the standby; absent like the age.'}
 
     VolumesPruned:
       type: object

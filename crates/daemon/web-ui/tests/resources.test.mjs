@@ -5,7 +5,7 @@ import { describe, result } from "../assets/activity/change.js";
 import { ClusterState } from "../assets/core/state.js";
 import { indexReferences } from "../assets/resources/references.js";
 import { status as routeStatus } from "../assets/resources/routes.js";
-import { replicaLink, status as volumeStatus } from "../assets/resources/volumes.js";
+import { replicaLink, standbyText, status as volumeStatus } from "../assets/resources/volumes.js";
 
 test("certificates and published ports count as use", () => {
   const service = {
@@ -45,4 +45,10 @@ test("a volume marks the replicas of a removed service", () => {
 
   assert.equal(replicaLink(state, "db.1").properties.href, "#/services/db");
   assert.deepEqual(replicaLink(state, "cache.1").children, ["cache.1 (removed)"]);
+});
+
+test("a standby is described by what is known of it", () => {
+  assert.equal(standbyText({ Node: "w2", State: "following", AgeSeconds: 0, ReceivedBytes: 1500 }), "w2 (0 s, 1.5kB)");
+  assert.equal(standbyText({ Node: "w2", State: "copying" }), "w2 (copying)");
+  assert.equal(standbyText({ Node: "w2", State: "following" }), "w2 (age unknown)");
 });

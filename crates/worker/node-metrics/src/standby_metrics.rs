@@ -10,7 +10,11 @@ pub(crate) fn write(encoder: &mut Encoder, standbys: &[StandbyStatus], now: Time
     let mut volumes = Vec::new();
     for status in standbys.iter().filter(|status| !status.is_promoted) {
         for name in &status.volumes {
-            volumes.push((LabelSet::default().with("standby", &status.id).with("volume", name), status, name));
+            volumes.push((
+                LabelSet::default().with("standby", &status.id).with("volume", name),
+                status,
+                name,
+            ));
         }
     }
     if volumes.is_empty() {
@@ -49,7 +53,12 @@ mod tests {
             id: "a".into(),
             volumes: vec!["db".into(), "uploads".into()],
             files: FilesPosition { instant: at(60), received_bytes: 5, ..FilesPosition::default() },
-            log: Some(LogPosition { volume: "db".into(), instant: at(98), received_bytes: 2, ..LogPosition::default() }),
+            log: Some(LogPosition {
+                volume: "db".into(),
+                instant: at(98),
+                received_bytes: 2,
+                ..LogPosition::default()
+            }),
             ..StandbyStatus::default()
         };
 

@@ -22,6 +22,30 @@ pub struct VolumeCopy {
     pub status: String,
     /// The names of the replicas that use the copy, such as `db.1`.
     pub replicas: Vec<String>,
+    /// The standby of a bound copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<VolumeStandby>,
+}
+
+/// The standby of a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeStandby {
+    /// The name of its node.
+    pub node: String,
+    /// `copying`, `following`, `failing` or `diverged`.
+    pub state: String,
+    /// The age of its data; absent during the first round, and if its node does not answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_seconds: Option<u64>,
+    /// The traffic of all rounds, for all volumes of the standby; absent like the age.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub received_bytes: Option<u64>,
+}
+
+impl VolumeStandby {
+    /// The state of a standby that is complete and receives its rounds.
+    pub const FOLLOWING: &str = "following";
 }
 
 /// The response to listing the volumes of all nodes.

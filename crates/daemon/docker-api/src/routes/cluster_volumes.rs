@@ -1,7 +1,12 @@
-//! The route that lists the volumes of all nodes, from the cluster state.
+//! The route that lists the volumes of all nodes, from the cluster state, with the ages of their standbys.
 
 use crate::list_filter::NamePatterns;
-use engine_json::container::{VolumeCopy, VolumeCopyList};
+use engine_json::Time;
+use engine_json::container::{VolumeCopy, VolumeCopyList, VolumeStandby};
+use engine_json::standby::StandbyStatus;
+use model::{NodeId, Standby};
+use safety::VolumeCopyStatus;
+use store::View;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -21,8 +26,60 @@ async fn list(app: App, query: Query) -> RouteResult {
         duplicates.filter(|volume| names.is_match(&volume.name)).map(|volume| volume.warning()).collect();
     let mut removed = control::PlacedCopy::all(&view);
     removed.retain(|copy| view.node(copy.node).is_none() && names.is_match(&copy.name));
-    let volumes = copies.map(copy_json).chain(removed.into_iter().map(removed_copy_json)).collect();
+    let mut volumes: Vec<VolumeCopy> =
+        copies.map(copy_json).chain(removed.into_iter().map(removed_copy_json)).collect();
+    add_standbys(&app, &view, &mut volumes).await;
     Ok(respond::ok(&VolumeCopyList { volumes, warnings }))
+}
+
+/// Adds the standbys of copies, with what their nodes report about them.
+async fn add_standbys(app: &App, view: &View, copies: &mut [VolumeCopy]) {
+    let standbys: Vec<Option<&Standby>> = copies.iter().map(|copy| find_standby(view, copy)).collect();
+    let nodes: Vec<NodeId> =
+        standbys.iter().flatten().filter(|it| it.completed_at.is_some()).map(|it| it.node).collect();
+    let lists = app.nodes.standbys_of(&nodes).await;
+    for (copy, standby) in copies.iter_mut().zip(standbys) {
+        let Some(standby) = standby else { continue };
+        let (id, list) =
+            (standby.id.to_string(), lists.get(&standby.node).and_then(|list| list.as_ref().ok()));
+        let status = list.and_then(|list| list.iter().find(|status| status.id == id));
+        copy.standby = Some(standby_json(view, standby, &copy.name, status));
+    }
+}
+
+/// Returns the newest complete standby of a bound copy, or else one in its first round.
+fn find_standby<'a>(view: &'a View, copy: &VolumeCopy) -> Option<&'a Standby> {
+    if ![VolumeCopyStatus::Bound.as_str(), VolumeCopyStatus::Lost.as_str()].contains(&copy.status.as_str()) {
+        return None;
+    }
+    let following = view.standbys().filter(|standby| {
+        standby.volumes.get(&copy.name).is_some_and(|volume| volume.source_id.to_string() == copy.id)
+            && standby.source.to_string() == copy.node_id
+    });
+    following.max_by_key(|standby| standby.completed_at).map(|standby| &**standby)
+}
+
+fn standby_json(
+    view: &View,
+    standby: &Standby,
+    volume: &str,
+    status: Option<&StandbyStatus>,
+) -> VolumeStandby {
+    let state = if standby.is_diverged {
+        "diverged"
+    } else if standby.failure.is_some() {
+        "failing"
+    } else if standby.completed_at.is_none() {
+        "copying"
+    } else {
+        VolumeStandby::FOLLOWING
+    };
+    VolumeStandby {
+        node: view.node(standby.node).map_or_else(|| standby.node.to_string(), |node| node.name()),
+        state: state.to_owned(),
+        age_seconds: status.map(|status| Time::now().since(status.instant_of(volume)).as_secs()),
+        received_bytes: status.map(StandbyStatus::received_bytes),
+    }
 }
 
 /// Describes a copy whose node has been removed. Only the id of that node is known.
@@ -33,8 +90,9 @@ fn removed_copy_json(control::PlacedCopy { name, node, bound }: control::PlacedC
         node: node.to_string(),
         node_id: node.to_string(),
         node_state: "removed".to_owned(),
-        status: safety::VolumeCopyStatus::Lost.as_str().to_owned(),
+        status: VolumeCopyStatus::Lost.as_str().to_owned(),
         replicas: bound.replica_names().collect(),
+        standby: None,
     }
 }
 
@@ -47,5 +105,6 @@ fn copy_json(safety::VolumeCopy { name, id, node, status, replicas }: safety::Vo
         node_state: node.status.state.as_str().to_owned(),
         status: status.as_str().to_owned(),
         replicas: replicas.iter().map(ToString::to_string).collect(),
+        standby: None,
     }
 }

@@ -2,7 +2,9 @@
 
 use engine_json::container::Volume;
 use http::Request;
-use model::{BoundCopy, CopyState, NodeId, NodeVolume, VolumeBinding, VolumeId};
+use model::{
+    BoundCopy, CopyState, NodeId, NodeVolume, Standby, StandbyCopy, StandbyId, VolumeBinding, VolumeId,
+};
 use serde_json::{Value, json};
 use store::Change;
 
@@ -93,4 +95,38 @@ async fn export_and_import_of_an_unbound_copy_warn() {
     let warning =
         "replicas keep waiting for the lost copy of volume data; `drover volume bind data w1` changes that";
     assert_eq!(import_warnings(&host, "node=w1").await, json!([warning]));
+}
+
+#[tokio::test]
+async fn only_the_bound_copy_is_listed_with_its_standby() {
+    let host = Host::manager().await;
+    let (source, node) = (host.cluster().node, host.cluster().has_node("w2").await);
+    report(&host, source, ID).await;
+    report(&host, node, ID).await;
+    bind(&host, source).await;
+    let standby = Standby {
+        id: StandbyId::from_bits(1),
+        meta: model::Meta::default(),
+        source,
+        node,
+        volumes: [("data".to_owned(), StandbyCopy { source_id: ID, id: VolumeId::from_bits(2) })].into(),
+        completed_at: None,
+        is_diverged: false,
+        failure: None,
+    };
+    host.cluster().put(vec![Change::Put(standby.into())]).await;
+
+    let list = host.get("/drover/volumes").await.json();
+
+    let standby_on = |node: NodeId| {
+        list["Volumes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|copy| copy["NodeID"] == node.to_string().as_str())
+            .unwrap()["Standby"]
+            .clone()
+    };
+    assert_eq!(standby_on(source), json!({"Node": "w2", "State": "copying"}));
+    assert_eq!(standby_on(node), Value::Null);
 }

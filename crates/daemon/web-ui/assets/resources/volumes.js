@@ -4,12 +4,14 @@ import { emptyState, link, loaded, pageHead, tag } from "../components/page.js";
 import { problemsOf } from "../components/problems.js";
 import { table } from "../components/table.js";
 import { element } from "../core/dom.js";
+import { decimalBytes, duration } from "../core/format.js";
 import { href } from "../core/router.js";
 import { usedByColumn } from "./cells.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
- * @typedef {{ Name: string, ID: string, Node: string, NodeID: string, NodeState: string, Status: string, Replicas: string[] }} Copy
+ * @typedef {{ Node: string, State: string, AgeSeconds?: number, ReceivedBytes?: number }} Standby
+ * @typedef {{ Name: string, ID: string, Node: string, NodeID: string, NodeState: string, Status: string, Replicas: string[], Standby?: Standby }} Copy
  * @typedef {[meaning: import("../components/page.js").Meaning, explanation: string]} Description
  */
 
@@ -48,6 +50,13 @@ export function status({ Status, NodeState }) {
   return { text: NodeState === "ready" ? Status : `node ${NodeState}`, meaning, explanation };
 }
 
+/** @param {Standby} standby */
+export function standbyText({ Node, State, AgeSeconds, ReceivedBytes = 0 }) {
+  const details = AgeSeconds === undefined ? [] : [duration(AgeSeconds * 1000), decimalBytes(ReceivedBytes)];
+  if (State !== "following") details.push(State);
+  return `${Node} (${details.join(", ") || "age unknown"})`;
+}
+
 /**
  * Links to the service of a replica, unless the binding has outlived it.
  *
@@ -69,6 +78,7 @@ function volumeTable(app, rows) {
     const { text, meaning, explanation } = status(copy);
     return [tag(text, meaning), element("span", { class: "muted hide-small" }, ` ${explanation}`)];
   };
+  const standbyColumn = { title: "Standby", value: (/** @type {Copy} */ { Standby }) => Standby && standbyText(Standby) };
   return table(app, {
     label: "Volumes",
     rows,
@@ -78,6 +88,7 @@ function volumeTable(app, rows) {
       { title: "Node", value: ({ Node }) => Node, cell: nodeLink },
       { title: "Status", value: (copy) => status(copy).text, cell: statusCell },
       { ...usedByColumn(({ Replicas }) => Replicas, (replica) => replicaLink(app.state, replica)), title: "Replicas" },
+      ...rows.some(({ Standby }) => Standby) ? [standbyColumn] : [],
     ],
     empty: emptyState("No node has a named volume.", "drover service create --name cache --mount source=data,target=/data redis"),
     sort: "Name",
