@@ -154,7 +154,14 @@ impl ClusterSpec {
         if self.raft.election_tick <= self.raft.heartbeat_tick {
             return Err(Invalid::because("invalid election tick: it must exceed the heartbeat tick"));
         }
-        Ok(self.labels.validate()?)
+        self.labels.validate()?;
+        let extensions = self.labels.extensions();
+        if extensions.standby_takeover_after.is_some() != extensions.standby_takeover_max_age.is_some() {
+            return Err(Invalid::because(
+                "automatic takeover needs both --standby-takeover-after and --standby-takeover-max-age",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -274,6 +281,20 @@ pub struct JoinTokens {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn automatic_takeover_needs_both_of_its_settings() {
+        let (after, max_age) = (label::STANDBY_TAKEOVER_AFTER.name, label::STANDBY_TAKEOVER_MAX_AGE.name);
+        for (names, is_valid) in [(&[after, max_age][..], true), (&[after], false), (&[max_age], false)] {
+            let labels = names.iter().map(|name| ((*name).to_owned(), "1m".to_owned())).collect();
+
+            assert_eq!(
+                ClusterSpec { labels, ..ClusterSpec::default() }.validate().is_ok(),
+                is_valid,
+                "{names:?}"
+            );
+        }
+    }
 
     fn cluster() -> Cluster {
         Cluster {

@@ -40,6 +40,7 @@ const CONTROLLERS: &[fn(&mut Context) -> Loop] = &[
     backups,
     volume_operations,
     standbys,
+    automatic_takeovers,
     state_history,
     autoscaler,
     check_requests,
@@ -130,6 +131,11 @@ fn volume_operations(context: &mut Context) -> Loop {
 
 fn standbys(context: &mut Context) -> Loop {
     standby::run(context.proposer(), NodeClient::new(context.dispatcher.clone())).boxed()
+}
+
+fn automatic_takeovers(context: &mut Context) -> Loop {
+    standby::run_automatic_takeovers(context.control.clone(), NodeClient::new(context.dispatcher.clone()))
+        .boxed()
 }
 
 fn autoscaler(context: &mut Context) -> Loop {

@@ -2,9 +2,11 @@
 //!
 //! [`run`] is the controller of the leader. Its decisions are pure: `group` finds the volumes that want a standby,
 //! `placement` chooses the node, `schedule` the jobs that are due, and `records` the changes to the cluster state.
+//! [`run_automatic_takeovers`] lets standbys take over from nodes that are down.
 //!
 //! It reads no files. Nodes send and apply the rounds, and limit the pauses of writers.
 
+mod automatic_takeover;
 mod calls;
 mod controller;
 mod group;
@@ -15,4 +17,5 @@ mod records;
 mod samples;
 mod schedule;
 
+pub use automatic_takeover::run_automatic_takeovers;
 pub use controller::run;
