@@ -14,11 +14,21 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub struct Diagnosis<'a> {
     pub cluster: &'a Cluster,
     pub stack: &'a str,
+    /// Set if a restore has said that its data predates a migration. Not all is well until that has run again.
+    pub has_undone_migration: bool,
 }
 
 impl Diagnosis<'_> {
     pub fn wait_until_healthy(&self) -> Result<(), Violation> {
-        self.wait_for(|output| output.is_success().then_some(()))
+        let reports_only_migrations = |output: &CommandOutput| {
+            let ids =
+                Vec::from_iter(output.stdout.lines().filter_map(|line| line.trim().strip_prefix("ID:")));
+            !ids.is_empty() && ids.iter().all(|id| id.trim().starts_with("migration-undone/"))
+        };
+        let is_healthy = |output: &CommandOutput| {
+            output.is_success() || self.has_undone_migration && reports_only_migrations(output)
+        };
+        self.wait_for(|output| is_healthy(output).then_some(()))
             .map_err(|output| Violation::FalseAlarm(output.stdout + &output.stderr))
     }
 

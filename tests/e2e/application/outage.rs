@@ -161,7 +161,7 @@ impl<'a> OutageRun<'a> {
     }
 
     fn diagnosis(&self) -> Diagnosis<'a> {
-        Diagnosis { cluster: self.cluster, stack: &self.stack.name }
+        Diagnosis { cluster: self.cluster, stack: &self.stack.name, has_undone_migration: false }
     }
 
     fn run(&mut self, args: &str) -> Result<String, Violation> {

@@ -46,6 +46,8 @@ pub struct Team<'a> {
     deployed_values: BTreeSet<(&'static str, u32, u32)>,
     /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
     backup: String,
+    /// Set from a restore that says so until the next deployment.
+    has_undone_migration: bool,
     /// The steps and commands up to now.
     pub transcript: Vec<String>,
 }
@@ -68,6 +70,7 @@ impl<'a> Team<'a> {
             stored_variable: None,
             deployed_values: BTreeSet::new(),
             backup: String::new(),
+            has_undone_migration: false,
             transcript: Vec::new(),
         }
     }
@@ -253,7 +256,11 @@ impl<'a> Team<'a> {
     }
 
     pub fn diagnosis(&self) -> Diagnosis<'a> {
-        Diagnosis { cluster: self.cluster, stack: &self.stack.name }
+        Diagnosis {
+            cluster: self.cluster,
+            stack: &self.stack.name,
+            has_undone_migration: self.has_undone_migration,
+        }
     }
 
     /// Causes an incident, which the command of `why` has to end: clause 7.
@@ -507,6 +514,11 @@ impl<'a> Team<'a> {
         let output = CommandOutput::run(command.args(args.split(' ')));
         let (status, seconds) = (output.code.unwrap_or(-1), started.elapsed().as_secs());
         self.transcript.push(format!("  $ {line}    # status {status} after {seconds} s"));
+        if [&output.stdout, &output.stderr].iter().any(|text| text.contains("predates the migration")) {
+            self.has_undone_migration = true;
+        } else if output.is_success() && args.contains("stack deploy") {
+            self.has_undone_migration = false;
+        }
         if !output.is_success() {
             let printed = format!("{}\n{}", last_lines(&output.stdout), last_lines(&output.stderr));
             self.transcript.extend(printed.trim().lines().map(|line| format!("    {line}")));
