@@ -271,6 +271,7 @@ mod tests {
     use std::net::{Ipv4Addr, TcpListener, TcpStream};
     use std::os::fd::OwnedFd;
     use std::os::unix::fs::MetadataExt;
+    use std::time::{Duration, Instant};
 
     use super::*;
     use crate::Protocol;
@@ -292,6 +293,11 @@ mod tests {
         assert_eq!(owner(&socket, server, server).unwrap(), None, "a listener");
         assert_eq!(owner(&socket, client, client).unwrap(), None, "no socket");
         drop(file);
-        assert_eq!(owner(&socket, client, server).unwrap(), None, "a closed socket");
+        // A child process of another test has a copy of the descriptor until it executes its program.
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while let Some(found) = owner(&socket, client, server).unwrap() {
+            assert!(Instant::now() < deadline, "a closed socket has the owner {found:?}");
+            std::thread::yield_now();
+        }
     }
 }
