@@ -116,6 +116,11 @@ class Volumes(TestCase):
         status = send(worker, "POST", f"{path}/receive", data=changes).json()
         listed = send(worker, "GET", "/drover/standbys").json()
         send(manager, "POST", f"{path}/index", data=send(worker, "GET", f"{path}/index").content)
+        transfer, move = {"transfer": "1" * 24 + "5"}, "/drover/volumes/followed/transfer"
+        index = send(worker, "POST", f"{move}/seed", params={**transfer, "standby": standby}).content
+        send(manager, "POST", f"{move}/index", params=transfer, data=index)
+        differences = send(manager, "POST", f"{move}/send", params={**transfer, "id": source}).content
+        send(worker, "DELETE", move, params=transfer)
         promoted = send(worker, "POST", f"{path}/promote").json()
         for client in (manager, worker):
             send(client, "DELETE", path)
@@ -123,6 +128,7 @@ class Volumes(TestCase):
         [volume] = worker.volumes.list(filters={"name": "followed"})
         self.remove_later(volume)
         self.assertEqual((preparation["Readiness"], listed, promoted["IsPromoted"]), ("ready", [status], True))
+        self.assertEqual((b"content" in changes, b"content" in differences), (True, False))
         self.assertEqual(send(worker, "GET", f"/drover/volumes/{volume.name}/state").json()["ID"], copy)
 
     def test_imported_files_move_with_their_volume(self) -> None:

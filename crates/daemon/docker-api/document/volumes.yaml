@@ -117,6 +117,28 @@ paths:
           description: The files. The header `Drover-Warning` says if replicas use another copy, or if the archive may be inconsistent.
           content: {application/x-tar: {}}
 
+  /drover/volumes/{name}/transfer/seed:
+    post:
+      operationId: seedVolumeTransfer
+      summary: Begin a transfer to this node with the files of a standby
+      x-drover-extension: true
+      parameters:
+        - {name: transfer, in: query, required: true, schema: {type: string}, description: The id of the new copy.}
+        - {name: standby, in: query, required: true, schema: {type: string}, description: The id of a standby on this node.}
+      responses:
+        '200': {description: The index of these files in an internal format., content: {application/octet-stream: {}}}
+
+  /drover/volumes/{name}/transfer/index:
+    post:
+      operationId: loadVolumeTransferIndex
+      summary: Tell this node which files the destination of a transfer has already
+      x-drover-extension: true
+      parameters:
+        - {name: transfer, in: query, required: true, schema: {type: string}, description: The id of the new copy.}
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        '204': {description: It was loaded.}
+
   /drover/volumes/{name}/transfer/send:
     post:
       operationId: sendVolumeChanges

@@ -83,6 +83,8 @@ pub struct CopyTransfer {
 /// A round of a transfer, which sends what has changed since the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransferRound {
+    /// The new copy begins with the files of this standby on the target.
+    Seed(model::StandbyId),
     /// The original may be in use.
     Precopy,
     /// The new copy appears at its end.

@@ -208,6 +208,9 @@ impl NodeVolumes for VolumeClient {
         let transfer = VolumeTransfer { labels: volume.labels, ..node_transfer(transfer) };
         let (name, sent) = (&transfer.name, Arc::new(AtomicU64::new(0)));
         let (action, call) = match round {
+            TransferRound::Seed(standby) => {
+                ("copying the standby", self.0.seed_volume_transfer(&transfer, standby).boxed())
+            }
             TransferRound::Precopy => ("copying", self.0.precopy_volume(&transfer, sent.clone()).boxed()),
             TransferRound::Last => {
                 ("copying the last changes", self.0.finish_volume_transfer(&transfer, sent.clone()).boxed())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::{StreamExt, TryStreamExt};
 use http::Method;
-use model::{NodeId, VolumeId};
+use model::{NodeId, StandbyId, VolumeId};
 
 use crate::client::encode;
 use crate::volume::to_archive;
@@ -35,6 +35,17 @@ impl VolumeTransfer {
 }
 
 impl NodeClient {
+    /// Begins a transfer with the files of a standby on the destination, and tells the source what these are.
+    pub async fn seed_volume_transfer(
+        &self,
+        transfer: &VolumeTransfer,
+        standby: StandbyId,
+    ) -> Result<(), Error> {
+        let seed = format!("{}&standby={standby}", transfer.path("/seed"));
+        let index = self.call(transfer.destination, Method::POST, &seed, Body::empty()).await?;
+        self.post_stream(transfer.source, &transfer.path("/index"), to_archive(index)).await.map(drop)
+    }
+
     /// Sends what the destination lacks of a volume that may be in use.
     pub async fn precopy_volume(
         &self,

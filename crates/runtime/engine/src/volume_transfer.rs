@@ -102,6 +102,29 @@ impl Engine {
         .await
     }
 
+    /// Begins a transfer to this node with the files of a standby, and returns their index.
+    pub fn seed_transfer(&self, name: String, id: VolumeId, standby: &str) -> Result<ArchiveChunks, Error> {
+        let (engine, standby) = (self.clone(), self.volumes().standby(standby)?);
+        Ok(stream_output(move |index| {
+            engine.volumes().seed_transfer(&name, id, &standby, index)?;
+            engine.expire_transfer(id);
+            Ok(())
+        }))
+    }
+
+    /// Takes the result of [`Engine::seed_transfer`] before the first pass from this node.
+    pub async fn load_transfer_index(
+        &self,
+        name: String,
+        id: VolumeId,
+        index: impl Read + Send + 'static,
+    ) -> Result<(), Error> {
+        let volumes = self.volumes().clone();
+        run_blocking(move || volumes.load_transfer_index(&name, id, &mut BufReader::new(index))).await?;
+        self.expire_transfer(id);
+        Ok(())
+    }
+
     /// Discards a transfer that waits for its next pass.
     pub async fn cancel_transfer(&self, id: VolumeId) {
         let volumes = self.volumes().clone();

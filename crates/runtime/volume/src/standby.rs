@@ -188,6 +188,12 @@ impl Standby {
         disk::remove_directory(&trash)
     }
 
+    /// Opens its copy of a volume, which rounds and the replay of a log may be changing.
+    pub(crate) fn root_of(&self, name: &str) -> Result<Root, Error> {
+        let index = self.state()?.members.iter().position(|member| member.name == name);
+        self.root(index.ok_or_else(|| Error::NotFound { name: name.to_owned() })?)
+    }
+
     /// Returns the state after the last complete round.
     fn state(&self) -> Result<State, Error> {
         read_json(&self.path.join(JOURNAL).join(STATE)).or_else(|_| read_json(&self.path.join(STATE)))

@@ -3,17 +3,18 @@
 //! The id of the new copy identifies a transfer. A pass that fails discards its end, and so does a restart.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
 
 use archive::Root;
-use archive::mirror::{Pass, Receiver, Sender, Writers};
+use archive::mirror::{LocalCopy, Pass, Receiver, Sender, Tracker, Writers};
 use model::VolumeId;
 
 use crate::disk::{NewVolume, StagingDir};
 use crate::import::conflict;
 use crate::inventory::Priority;
 use crate::staging_copy::{copy_error, space_monitor};
+use crate::standby::Standby;
 use crate::volumes::{State, lock};
 use crate::{Error, Reading, Volumes, name};
 
@@ -48,6 +49,46 @@ impl Reading {
 }
 
 impl Volumes {
+    /// Begins a transfer to this node with the files that a standby has of a volume, and writes their index.
+    ///
+    /// The files are copied, because the standby has to stay usable until the move is committed.
+    pub fn seed_transfer(
+        &self,
+        name: &str,
+        id: VolumeId,
+        standby: &Standby,
+        index: &mut dyn Write,
+    ) -> Result<(), Error> {
+        self.discard_transfer(id, Duration::ZERO);
+        let (staging, to_error) = (self.disk.staging_dir()?, |error| copy_error(name, error));
+        let open = || Root::open_volume(&staging.data()).map_err(to_error);
+        let (mut copy, monitor) = (LocalCopy(open()?), space_monitor(staging.data()));
+        let live = Pass { writers: Writers::Running, settle_time: Duration::MAX, progress: &monitor };
+        let copied = standby
+            .root_of(name)
+            .and_then(|root| Tracker::default().update(&root, &mut copy, live).map_err(to_error));
+        // The index describes whatever has been copied, and the passes send the rest.
+        if let Err(error) = copied {
+            tracing::info!(volume = name, %error, "a move begins without a part of its standby");
+        }
+        let pass = Pass { writers: Writers::Suspended, settle_time: Duration::ZERO, progress: &|_| Ok(()) };
+        let sender = Sender::default().send(&open()?, pass, &mut io::sink()).map_err(to_error)?;
+        sender.write_index(index).map_err(to_error)?;
+        let receiver = Receiver::of_indexed(open()?);
+        lock(&self.transfers).incoming.insert(id, (Instant::now(), receiver, staging));
+        Ok(())
+    }
+
+    /// Lets a transfer from this node send only what differs from the index of [`Volumes::seed_transfer`].
+    pub fn load_transfer_index(&self, name: &str, id: VolumeId, index: &mut dyn Read) -> Result<(), Error> {
+        let sender = Sender::default().read_index(index).map_err(Error::content("send", name))?;
+        // The other node is ready for the first pass only at the end of its output.
+        let end = io::copy(index, &mut io::sink());
+        end.map_err(|error| Error::content("send", name)(archive::Error::Read(error)))?;
+        lock(&self.transfers).outgoing.insert(id, (Instant::now(), sender));
+        Ok(())
+    }
+
     /// Applies the output of [`Reading::send`].
     pub fn receive(
         &self,

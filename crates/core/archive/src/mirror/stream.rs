@@ -23,6 +23,8 @@ const REMOVE: u64 = 3;
 const END: u64 = u64::MAX;
 /// The limit of the metadata of an entry.
 const ENTRY_BYTES_MAX: u64 = 2 << 20;
+/// An index counts as a pass, so that a receiver notices if only one side knows of it.
+const INDEXED_PASSES: u64 = 1;
 /// A kind is sent as its index.
 const KINDS: [EntryKind; 7] = [
     EntryKind::File,
@@ -90,7 +92,7 @@ impl Sender {
 
     /// Lets a new sender send only what differs from the copy with this index.
     pub fn read_index(mut self, input: &mut dyn Read) -> Result<Self, Error> {
-        self.key = read_number(input)?;
+        (self.key, self.tracker.passes) = (read_number(input)?, INDEXED_PASSES);
         while let Some(kind) = read_unless_end(input)? {
             let (path, mut hashes) = (read_bytes(input)?, Vec::new());
             while let Some(offset) = read_unless_end(input)? {
@@ -161,6 +163,11 @@ pub struct Receiver {
 impl Receiver {
     pub fn new(empty: Root) -> Self {
         Self { copy: LocalCopy(empty), passes: 0 }
+    }
+
+    /// Continues a copy whose index the sender has read.
+    pub fn of_indexed(copy: Root) -> Self {
+        Self { copy: LocalCopy(copy), passes: INDEXED_PASSES }
     }
 
     /// Applies the next stream. Fails if it is incomplete, or if an earlier one is missing.

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use engine::{Engine, Error};
 use engine_json::standby::{RoundPreparation, RoundRequest, StandbyStatus};
-use model::StandbyId;
+use model::{StandbyId, VolumeId};
 
 use crate::backend::stream::{self, ByteStream};
 
@@ -27,6 +27,22 @@ pub trait Standbys: Send + Sync + 'static {
 
     /// Applies a round, whole or not at all.
     async fn receive_round(&self, id: StandbyId, round: ByteStream) -> Result<StandbyStatus, Error>;
+
+    /// Begins the transfer of a volume to this host with the files of its standby, and returns their index.
+    async fn seed_transfer(
+        &self,
+        name: String,
+        transfer: VolumeId,
+        id: StandbyId,
+    ) -> Result<ByteStream, Error>;
+
+    /// Takes that index for a transfer from this host.
+    async fn load_transfer_index(
+        &self,
+        name: String,
+        transfer: VolumeId,
+        index: ByteStream,
+    ) -> Result<(), Error>;
 
     /// Turns a standby into inactive copies of its volumes.
     async fn promote_standby(&self, id: StandbyId) -> Result<StandbyStatus, Error>;
@@ -59,6 +75,24 @@ impl Standbys for Engine {
 
     async fn receive_round(&self, id: StandbyId, round: ByteStream) -> Result<StandbyStatus, Error> {
         Self::receive_round(self, &id.to_string(), stream::into_reader(round)).await
+    }
+
+    async fn seed_transfer(
+        &self,
+        name: String,
+        transfer: VolumeId,
+        id: StandbyId,
+    ) -> Result<ByteStream, Error> {
+        Ok(stream::from_chunks(Self::seed_transfer(self, name, transfer, &id.to_string())?))
+    }
+
+    async fn load_transfer_index(
+        &self,
+        name: String,
+        transfer: VolumeId,
+        index: ByteStream,
+    ) -> Result<(), Error> {
+        Self::load_transfer_index(self, name, transfer, stream::into_reader(index)).await
     }
 
     async fn promote_standby(&self, id: StandbyId) -> Result<StandbyStatus, Error> {

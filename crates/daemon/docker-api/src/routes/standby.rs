@@ -60,6 +60,6 @@ async fn remove(app: App, Name(id): Name) -> RouteResult {
     Ok(respond::no_content())
 }
 
-fn parse_id(text: &str) -> Result<StandbyId, ApiError> {
+pub(super) fn parse_id(text: &str) -> Result<StandbyId, ApiError> {
     text.parse::<StandbyId>().map_err(|error| ApiError::bad_request(format!("invalid standby: {error}")))
 }

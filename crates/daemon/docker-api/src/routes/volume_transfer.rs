@@ -6,6 +6,7 @@ use engine_json::container::VolumeImported;
 use model::VolumeId;
 
 use super::route_table::Routes;
+use super::standby;
 use super::volume_archive::parse_import_options;
 use crate::ApiError;
 use crate::permission::Permission;
@@ -14,9 +15,22 @@ use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
+        .post(Permission::Administer, "/drover/volumes/{name}/transfer/seed", seed)
+        .post(Permission::Administer, "/drover/volumes/{name}/transfer/index", load_index)
         .post(Permission::Administer, "/drover/volumes/{name}/transfer/send", send)
         .post(Permission::Administer, "/drover/volumes/{name}/transfer/receive", receive)
         .delete(Permission::Administer, "/drover/volumes/{name}/transfer", cancel)
+}
+
+async fn seed(app: App, Name(name): Name, query: Query) -> RouteResult {
+    let (transfer, standby) = (required_id(&query, "transfer")?, standby::parse_id(query.text("standby"))?);
+    Ok(respond::archive("application/octet-stream", app.engine.seed_transfer(name, transfer, standby).await?))
+}
+
+async fn load_index(app: App, Name(name): Name, query: Query, body: Body) -> RouteResult {
+    let (transfer, index) = (required_id(&query, "transfer")?, body_stream(body));
+    app.engine.load_transfer_index(name, transfer, index).await?;
+    Ok(respond::no_content())
 }
 
 async fn send(app: App, Name(name): Name, query: Query) -> RouteResult {

@@ -78,7 +78,9 @@ impl NodeVolumes for NodeCalls {
         _progress: CutoverProgress<'_>,
     ) -> Result<(), Error> {
         match round {
-            TransferRound::Precopy => call(transfer.route.target, |_, _| Ok(())).await,
+            TransferRound::Seed(_) | TransferRound::Precopy => {
+                call(transfer.route.target, |_, _| Ok(())).await
+            }
             TransferRound::Last => copy(&transfer.name, transfer.route, transfer.new_id).await,
         }
     }

@@ -47,7 +47,7 @@ impl MoveSteps<'_> {
             }
             MovePlan::Cutover(names) => {
                 let attempt = self.start(&view, names).await?;
-                self.precopy(&attempt).await?;
+                self.precopy(&view, &attempt).await?;
                 // The target may have evicted an image to make room for the volumes.
                 self.ensure_images(&attempt.replaced).await?;
                 self.remove_originals(&self.cut_over(attempt).await?).await
@@ -120,8 +120,15 @@ impl MoveSteps<'_> {
         Ok(original)
     }
 
-    async fn precopy(&self, attempt: &CutoverAttempt) -> Result<(), Error> {
+    async fn precopy(&self, view: &View, attempt: &CutoverAttempt) -> Result<(), Error> {
         let (nodes, report) = (&self.execution.nodes, |step| self.execution.report(step));
+        for transfer in self.transfers(attempt) {
+            if let Some(standby) = view.usable_standby(&transfer.name, self.route.source)
+                && standby.node == self.route.target
+            {
+                nodes.transfer(&transfer, TransferRound::Seed(standby.id), &report).await?;
+            }
+        }
         for _ in 0..PRECOPY_ROUNDS {
             for transfer in self.transfers(attempt) {
                 nodes.transfer(&transfer, TransferRound::Precopy, &report).await?;

@@ -214,7 +214,7 @@ impl NodeVolumes for Nodes {
         progress: CutoverProgress<'_>,
     ) -> Result<(), Error> {
         progress(CutoverStep::new(name, "copying"));
-        if round == TransferRound::Precopy {
+        if round != TransferRound::Last {
             return self.finish("precopy", ()).await;
         }
         let (_, content) = self.copy_of(route.source).ok_or_else(|| Error::not_found("volume", name))?;

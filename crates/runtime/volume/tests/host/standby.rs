@@ -8,8 +8,8 @@ use std::time::Duration;
 use archive::Root;
 use archive::mirror::{Pass, Sender, Writers};
 use engine_json::standby::FilesPosition;
-use volume::VolumeId;
 use volume::standby::{Member, Record, RoundWriter};
+use volume::{CreateOptions, TransferPass, VolumeId};
 
 use crate::support::Host;
 
@@ -63,4 +63,38 @@ fn standby_applies_only_whole_rounds_in_order_and_none_after_its_promotion() {
     assert_eq!(["a", "b"].map(|name| fs::read_to_string(copy.mount_point.join(name)).unwrap()), ["2", "2"]);
     assert_eq!((copy.id, tokens().len()), (Some(ID), 0));
     assert_eq!(host.temporary_directories(), [""; 0]);
+}
+
+#[test]
+fn transfer_from_a_standby_sends_only_differences_and_needs_the_index_at_both_ends() {
+    let (hosts, former) = ([Host::new(), Host::new()], tempfile::tempdir().unwrap());
+    let [source, target] = hosts.each_ref().map(Host::open);
+    let members = vec![Member { name: "data".to_owned(), id: ID.to_string(), labels: BTreeMap::new() }];
+    let (standby, text) = (target.standby("s1").unwrap(), "x".repeat(300_000));
+    let seed = round(&mut Sender::default(), former.path(), &Record::Seed { members, server: None }, &text);
+    standby.receive(&mut &seed[..]).unwrap();
+    let original = source.create(CreateOptions::named("data")).unwrap().mount_point;
+    fs::write(original.join("a"), &text).unwrap();
+    fs::write(original.join("new"), "new").unwrap();
+    let last =
+        TransferPass { name: "data".to_owned(), id: VolumeId::from_bits(8), writers: Writers::Suspended };
+    let transfer = |has_index: bool| {
+        let (mut index, mut changes) = (Vec::new(), Vec::new());
+        target.seed_transfer("data", last.id, &standby, &mut index).unwrap();
+        if has_index {
+            source.load_transfer_index("data", last.id, &mut &index[..]).unwrap();
+        }
+        let pass = Pass { writers: last.writers, settle_time: Duration::ZERO, progress: &|_| Ok(()) };
+        source.read("data", None).unwrap().send(last.id, pass, &mut changes).unwrap();
+        target.receive(&last, BTreeMap::new(), &mut &changes[..]).map(|()| changes.len())
+    };
+
+    // Without the index, nothing would remove the file `b`.
+    assert!(transfer(false).is_err());
+    assert!(transfer(true).unwrap() < 1000);
+
+    let copy = target.get("data").unwrap().mount_point;
+    let read = |name| fs::read_to_string(copy.join(name)).ok();
+    assert!(["a", "b", "new"].map(read) == [Some(text.clone()), None, Some("new".to_owned())]);
+    assert!(standby.status().unwrap().files.token == text, "the standby stays");
 }

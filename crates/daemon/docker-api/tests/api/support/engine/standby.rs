@@ -5,7 +5,7 @@ use docker_api::backend::{ByteStream, Standbys};
 use engine::Error;
 use engine_json::standby::{RoundPreparation, RoundRequest, StandbyStatus};
 use futures_util::{StreamExt, stream};
-use model::StandbyId;
+use model::{StandbyId, VolumeId};
 
 use super::{FakeEngine, drain};
 
@@ -34,6 +34,24 @@ impl Standbys for FakeEngine {
     async fn receive_round(&self, id: StandbyId, round: ByteStream) -> Result<StandbyStatus, Error> {
         drain(round).await.map_err(|error| Error::internal(&error))?;
         Ok(StandbyStatus { id: id.to_string(), ..StandbyStatus::default() })
+    }
+
+    async fn seed_transfer(
+        &self,
+        _name: String,
+        _transfer: VolumeId,
+        id: StandbyId,
+    ) -> Result<ByteStream, Error> {
+        self.standby_index(id).await
+    }
+
+    async fn load_transfer_index(
+        &self,
+        _name: String,
+        _transfer: VolumeId,
+        index: ByteStream,
+    ) -> Result<(), Error> {
+        drain(index).await.map(drop).map_err(|error| Error::internal(&error))
     }
 
     async fn promote_standby(&self, id: StandbyId) -> Result<StandbyStatus, Error> {
