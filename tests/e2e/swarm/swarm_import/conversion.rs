@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::Swarm;
-use crate::support::eventually;
+use crate::support::{eventually, eventually_prints};
 
 const STACK: &str = r#"
 version: "3.9"
@@ -55,6 +55,8 @@ fn switched_stack_differs_only_as_planned_and_its_file_keeps_its_objects() {
     // Only a cluster without encryption refuses the network `private`.
     sh("drover swarm update --data-path-encryption=false").success();
     sh(&format!("docker node update --label-add disk=ssd m1; docker {deploy}")).success();
+    // Swarm writes the service again when it allocates the addresses, and would refuse an update that overlaps with that.
+    eventually_prints(&["2"], || sh("docker service inspect -f '{{len .Endpoint.VirtualIPs}}' shop_idle"));
     sh("docker service update -d --constraint-add \"node.id == $(docker node ls -q)\" shop_idle
         docker network create -d overlay -o encrypted private
         docker network create -d overlay --subnet 10.77.0.0/24 spare
