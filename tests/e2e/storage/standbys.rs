@@ -12,7 +12,8 @@ use serde_json::Value;
 
 use crate::storage::postgres_faults::variable;
 use crate::support::{
-    Client, Lab, S3Target, Service, eventually, eventually_prints, eventually_within, repetitions,
+    Client, CommandOutput, Lab, S3Target, Service, eventually, eventually_prints, eventually_within,
+    repetitions,
 };
 
 /// The first round includes the image, and the primary's node spaces out the rounds that pause its writers.
@@ -134,6 +135,10 @@ fn drain_moves_postgres_with_all_rows() {
     eventually("the server answers", || POSTGRES.query(lab, "SELECT 1"));
     POSTGRES.query(lab, &fill("UNLOGGED TABLE sessions")).unwrap();
     POSTGRES.wait_until_current(lab);
+    POSTGRES.query(lab, "SELECT pg_switch_wal()").unwrap();
+    POSTGRES.query(lab, "CREATE TABLE in_next_segment ()").unwrap();
+    POSTGRES.wait_until_current(lab);
+    eventually_prints(&[r#""UnappliedBytes":0"#], || list_standbys(lab));
     POSTGRES.query(lab, &fill("TABLE orders")).unwrap();
 
     lab.drover("m1", "node drain w1").prints(&["move volume data to w2, which has its standby"]);
@@ -285,12 +290,8 @@ impl Database {
     fn wait_until_current(&self, lab: &Lab) -> String {
         // Times in this format are ordered like their texts.
         let now = lab.sh("w2", "date --utc +%Y-%m-%dT%H:%M:%S").success();
-        let request = format!(
-            "curl -sSf --unix-socket {} http://localhost/drover/standbys",
-            lab.socket("w2").display()
-        );
         let poll = || {
-            let text = lab.sh("w2", &request).into_result()?;
+            let text = list_standbys(lab).into_result()?;
             let standbys: Vec<Value> = serde_json::from_str(&text).unwrap();
             let [standby] = standbys.as_slice() else { return Err(text) };
             let instant = standby[self.position]["Instant"].as_str().unwrap_or_default();
@@ -306,6 +307,11 @@ impl Database {
         };
         eventually_within(ROUND_SECONDS_MAX, "the standby is current", poll).0
     }
+}
+
+fn list_standbys(lab: &Lab) -> CommandOutput {
+    let socket = lab.socket("w2");
+    lab.sh("w2", &format!("curl -sSf --unix-socket {} http://localhost/drover/standbys", socket.display()))
 }
 
 fn exec(lab: &Lab, command: &[&str]) -> Result<String, String> {

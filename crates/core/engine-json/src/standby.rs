@@ -77,6 +77,8 @@ pub struct StandbyStatus {
     pub is_promoted: bool,
     /// Why the log is not being replayed; empty if it is.
     pub replay_error: String,
+    /// The size of the segments that it has beyond the one that is being replayed; without a replay, of all but the last.
+    pub unapplied_bytes: u64,
 }
 
 impl StandbyStatus {

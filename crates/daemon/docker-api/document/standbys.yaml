@@ -96,7 +96,7 @@ components:
     StandbyStatus:
       type: object
       description: A standby whose first round is complete.
-      required: [Id, Volumes, Files, IsPromoted, ReplayError]
+      required: [Id, Volumes, Files, IsPromoted, ReplayError, UnappliedBytes]
       properties:
         Id: {type: string}
         Volumes: {type: array, items: {type: string}}
@@ -104,6 +104,7 @@ components:
         Log: {$ref: '#/components/schemas/LogPosition', description: Present if it follows the log of a PostgreSQL server.}
         IsPromoted: {type: boolean, description: Set once a takeover has turned it into volumes.}
         ReplayError: {type: string, description: Why the log is not being replayed; empty if it is.}
+        UnappliedBytes: {type: integer, description: The size of the segments that it has beyond the one that is being replayed.}
 
     FilesPosition:
       type: object

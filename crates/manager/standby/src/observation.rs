@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control::Transfer;
+use engine_json::Time;
 use engine_json::standby::{RoundKind, StandbyStatus};
 use model::{NodeId, NodeState, Standby, StandbyFailure, StandbyId, Timestamp};
 use store::View;
@@ -25,6 +26,7 @@ const DOWN_TIME_MAX: Duration = Duration::from_secs(10 * 60);
 /// The time in which a node can end its disk pressure by deleting what can be rebuilt.
 const PRESSURE_TIME_MAX: Duration = Duration::from_secs(2 * 60);
 const SIZE_BYTES_MAX: u64 = 50_000_000_000;
+const BEHIND: &str = "PostgreSQL writes its log faster than the standby receives and replays it";
 
 #[derive(Debug, Default)]
 pub(crate) struct Observations {
@@ -95,6 +97,8 @@ pub(crate) struct Progress {
     /// Set once its node has listed it.
     pub is_complete: bool,
     pub has_log: bool,
+    /// The time of which it had the log after the last round of that.
+    log_instant: Option<Time>,
     pub is_diverged: bool,
 }
 
@@ -131,7 +135,14 @@ impl Progress {
         let (status, error) = match outcome {
             RoundOutcome::Applied { status, image_error } => {
                 rounds.next = Retry::at(began.plus(interval));
-                (Some(status), image_error)
+                match status.log.as_ref().map(|log| log.instant) {
+                    // Only a round that reaches the end of the log advances its time. No two clocks are compared.
+                    Some(instant) if kind == RoundKind::Log => {
+                        let is_behind = self.log_instant.replace(instant) == Some(instant);
+                        (Some(status), is_behind.then(|| BEHIND.to_owned()))
+                    }
+                    Some(_) | None => (Some(status), image_error),
+                }
             }
             RoundOutcome::Postponed(status) => {
                 rounds.next = Retry::at(now.plus(if status.is_some() { postponement } else { LOG_INTERVAL }));
@@ -153,7 +164,7 @@ impl Progress {
         let replay_error =
             status.map(|it| it.replay_error).filter(|it| kind == RoundKind::Log && !it.is_empty());
         let since = rounds.failure.as_ref().map_or(now, |failure| failure.since);
-        rounds.failure = error.or(replay_error).map(|message| StandbyFailure { since, message });
+        rounds.failure = replay_error.or(error).map(|message| StandbyFailure { since, message });
         rounds.ended_at = Some(now);
     }
 }
@@ -201,6 +212,7 @@ impl Observations {
                 log: Rounds::default(),
                 is_complete: false,
                 has_log: false,
+                log_instant: None,
                 is_diverged: false,
             });
         }

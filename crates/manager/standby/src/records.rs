@@ -80,7 +80,7 @@ fn has_succeeded(progress: &Progress) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use engine_json::standby::{RoundKind, StandbyStatus};
+    use engine_json::standby::{LogPosition, RoundKind, StandbyStatus};
     use model::{Cutover, CutoverPhase, VolumeBinding, VolumeId};
     use testkit::notation::{NOW, name_from_id_bits};
 
@@ -156,6 +156,25 @@ mod tests {
         let observed = observe(&view, 0);
 
         assert_eq!(remaining(view, &observed), "s");
+    }
+
+    #[test]
+    fn standby_whose_rounds_do_not_reach_the_end_of_the_log_is_failing() {
+        for (step, expected) in [(2, false), (0, true)] {
+            let (view, id) = (cluster("", "s b"), standby("s b").id);
+            let mut observed = observe(&view, 0);
+
+            for round in 0..20 {
+                let now = NOW.plus(Duration::from_secs(2 * round));
+                let instant = NOW.plus(Duration::from_secs(step * round)).into();
+                let log = Some(LogPosition { instant, ..LogPosition::default() });
+                let status = StandbyStatus { log, ..StandbyStatus::default() };
+                let outcome = RoundOutcome::Applied { status, image_error: None };
+                observed.standbys.get_mut(&id).unwrap().record(RoundKind::Log, outcome, now, now);
+            }
+
+            assert_eq!(with_progress(&standby("s b"), &observed).failure.is_some(), expected, "{step}");
+        }
     }
 
     #[test]

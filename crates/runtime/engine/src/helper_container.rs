@@ -83,6 +83,13 @@ impl Engine {
         }
     }
 
+    /// Returns the command lines of the processes in the helpers of an owner. It blocks.
+    pub(crate) fn helper_process_titles(&self, owner: &str) -> Vec<String> {
+        let helpers = self.helper_ids(&id_prefix(owner));
+        let pids = helpers.iter().flat_map(|id| self.containers().process_list(id)());
+        pids.filter_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()).collect()
+    }
+
     /// Removes the helpers of a former daemon.
     pub(crate) async fn remove_former_helpers(&self) {
         for id in self.helper_ids(ID_PREFIX) {

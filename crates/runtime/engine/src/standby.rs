@@ -57,9 +57,8 @@ impl Engine {
     pub async fn standbys(&self) -> Vec<StandbyStatus> {
         let volumes = self.volumes().clone();
         let mut statuses = run_blocking(move || volumes.standbys()).await;
-        let replays = self.inner.standbys.replays.lock().await;
         for status in &mut statuses {
-            status.replay_error = replays.get(&status.id).map(replay::Replay::error).unwrap_or_default();
+            self.add_replay_status(status).await;
         }
         statuses
     }
@@ -86,9 +85,10 @@ impl Engine {
     ) -> Result<StandbyStatus, Error> {
         let standby = self.volumes().standby(id)?;
         let receive = move || standby.receive(&mut BufReader::new(round)).and_then(|()| standby.status());
-        let status = run_blocking(receive).await?;
-        let replay_error = self.keep_replaying(&status).await;
-        Ok(StandbyStatus { replay_error, ..status })
+        let mut status = run_blocking(receive).await?;
+        self.keep_replaying(&status).await;
+        self.add_replay_status(&mut status).await;
+        Ok(status)
     }
 
     /// Turns a standby into inactive copies of its volumes. It can be repeated.
@@ -204,7 +204,7 @@ impl Engine {
                     let receiver =
                         receiver.as_ref().ok_or_else(|| Error::conflict("the round is not prepared"))?;
                     receiver.delete_before(&log);
-                    receiver.send(&mut log, out)
+                    receiver.send(&mut log, request.status.as_ref().map_or(0, |it| it.unapplied_bytes), out)
                 }
                 Some(_) | None => files_round::send(&engine, &primary, &request, readings, out),
             }

@@ -99,10 +99,17 @@ impl Volumes {
 }
 
 impl Standby {
+    /// Returns what its files say. They do not tell how far the replay has come, so all of the log counts as unapplied.
     pub fn status(&self) -> Result<StandbyStatus, Error> {
-        let State { members, files, .. } = self.state()?;
+        let (state, mut log, mut unapplied_bytes) = (self.state()?, None, 0);
+        if let Some(server) = &state.files.server {
+            let position = read_json(&self.path.join(LOG))?;
+            let directory = self.data(state.index_of(server)?).join(&server.directory).join("pg_wal");
+            unapplied_bytes = wal::bytes_before_last_segment(&directory, &position);
+            log = Some(position);
+        }
+        let State { members, files, .. } = state;
         let volumes = members.into_iter().map(|member| member.name).collect();
-        let log = files.server.as_ref().map(|_| read_json(&self.path.join(LOG))).transpose()?;
         let is_promoted = self.path.join(PROMOTED).exists();
         Ok(StandbyStatus {
             id: self.id.clone(),
@@ -111,6 +118,7 @@ impl Standby {
             log,
             is_promoted,
             replay_error: String::new(),
+            unapplied_bytes,
         })
     }
 

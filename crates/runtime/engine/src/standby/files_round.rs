@@ -183,7 +183,7 @@ fn send_database(
     let server_end = runtime.block_on(engine.end_of_log(server, &log.volume, reading.path()))?.end;
     let deadline = Instant::now() + LOG_TIMEOUT;
     loop {
-        receiver.send(&mut log, out)?;
+        receiver.send(&mut log, 0, out)?;
         if log.end >= wal::segment_start(&log, server_end) {
             return Ok(receiver);
         }

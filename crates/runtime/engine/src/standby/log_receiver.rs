@@ -30,7 +30,9 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(6 * 3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A round sends at most this many segments, so that the standby's progress is seen.
-const SEGMENTS_PER_ROUND_MAX: usize = 32;
+const SEGMENTS_PER_ROUND_MAX: u64 = 32;
+/// The limit of the log that a standby has yet to replay, which a takeover would have to wait for.
+const UNAPPLIED_BYTES_MAX: u64 = 900 << 20;
 
 /// A running or ended `pg_receivewal`. Dropping it ends the program, and deletes its files.
 pub(super) struct LogReceiver {
@@ -166,10 +168,15 @@ impl LogReceiver {
     }
 
     /// Writes the log after a position, and advances that. It blocks.
-    pub(super) fn send(&self, log: &mut LogPosition, out: &mut RoundWriter<'_>) -> Result<(), Error> {
+    pub(super) fn send(
+        &self,
+        log: &mut LogPosition,
+        unapplied_bytes: u64,
+        out: &mut RoundWriter<'_>,
+    ) -> Result<(), Error> {
         self.last_round.send_replace(Instant::now());
         let root = Root::open(&self.directory.data()).map_err(archive_error)?;
-        for _ in 0..SEGMENTS_PER_ROUND_MAX {
+        for _ in 0..segments_per_round(log, unapplied_bytes) {
             let (now, was_running) = (SystemTime::now(), self.is_running());
             let (start, data) = wal::read_after(&root, log)?.unwrap_or((log.end, Vec::new()));
             // The link of a tablespace precedes its record, with which the standby could not start.
@@ -213,6 +220,12 @@ async fn supervise(mut helper: HelperContainer, directory: PathBuf, last_round: 
     }
 }
 
+/// Returns the number of segments that a standby may get. One whose replay has caught up gets at least one.
+fn segments_per_round(log: &LogPosition, unapplied_bytes: u64) -> u64 {
+    let room = UNAPPLIED_BYTES_MAX.saturating_sub(unapplied_bytes) / log.segment_bytes;
+    room.clamp(u64::from(unapplied_bytes == 0), SEGMENTS_PER_ROUND_MAX)
+}
+
 fn delete_files(directory: &Path, is_selected: impl Fn(&str) -> bool) {
     for file in directory.read_dir().into_iter().flatten().flatten() {
         if file.file_name().to_str().is_some_and(&is_selected) {
@@ -253,6 +266,21 @@ fn divergence(standby: &LogPosition, server: &LogPosition, has_segment: bool) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn standby_gets_no_more_log_than_it_has_room_to_replay() {
+        for (segment_mebibytes, unapplied_mebibytes, expected) in
+            [(16, 0, 32), (16, 800, 6), (16, 896, 0), (16, 2000, 0), (1024, 0, 1), (1024, 1024, 0)]
+        {
+            let log = LogPosition { segment_bytes: segment_mebibytes << 20, ..LogPosition::default() };
+
+            assert_eq!(
+                segments_per_round(&log, unapplied_mebibytes << 20),
+                expected,
+                "{unapplied_mebibytes}"
+            );
+        }
+    }
 
     #[test]
     fn standby_follows_only_the_same_history_without_a_gap() {

@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use container::{InlineFile, Mount, MountKind, Propagation, Spec, Submounts};
-use engine_json::standby::{StandbyServer, StandbyStatus};
+use engine_json::standby::{LogPosition, StandbyServer, StandbyStatus};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+use volume::standby::wal;
 
 use crate::engine::run_blocking;
 use crate::helper_container::HelperContainer;
@@ -49,6 +50,9 @@ const SETTINGS: &[&str] = &[
     "wal_retrieve_retry_interval=2s",
     // It would rename old segments to the names of those that rounds are about to write.
     "wal_recycle=off",
+    // Without queries, only the title of its startup process tells how far it has come.
+    "update_process_title=on",
+    "cluster_name=",
 ];
 
 /// The supervisor of a replaying server. Dropping it ends the server.
@@ -58,12 +62,6 @@ pub(super) struct Replay {
     error: watch::Receiver<String>,
 }
 
-impl Replay {
-    pub(super) fn error(&self) -> String {
-        self.error.borrow().clone()
-    }
-}
-
 impl Drop for Replay {
     fn drop(&mut self) {
         self.supervisor.abort();
@@ -71,18 +69,30 @@ impl Drop for Replay {
 }
 
 impl Engine {
-    /// Starts the replay of a standby unless it runs with the right image. Returns why it fails, or nothing.
-    pub(super) async fn keep_replaying(&self, status: &StandbyStatus) -> String {
-        let Some(server) = &status.files.server else { return String::new() };
+    /// Starts the replay of a standby unless it runs with the right image.
+    pub(super) async fn keep_replaying(&self, status: &StandbyStatus) {
+        let Some(server) = &status.files.server else { return };
         let mut replays = self.inner.standbys.replays.lock().await;
-        if let Some(replay) = replays.get(&status.id).filter(|replay| replay.server == *server) {
-            return replay.error();
+        if replays.get(&status.id).is_some_and(|replay| replay.server == *server) {
+            return;
         }
         self.end_replay(&status.id, replays.remove(&status.id), Duration::ZERO).await;
         let (errors, error) = watch::channel(String::new());
         let supervisor = tokio::spawn(supervise(self.clone(), status.id.clone(), server.clone(), errors));
         replays.insert(status.id.clone(), Replay { server: server.clone(), supervisor, error });
-        String::new()
+    }
+
+    /// Adds to the status of a standby how far its replay has come, and why that fails.
+    pub(super) async fn add_replay_status(&self, status: &mut StandbyStatus) {
+        let Some(log) = &status.log else { return };
+        let (engine, id) = (self.clone(), status.id.clone());
+        let titles = run_blocking(move || engine.helper_process_titles(&id)).await;
+        if let Some(position) = titles.iter().find_map(|title| replay_position(log, title)) {
+            status.unapplied_bytes = wal::segment_start(log, log.end).saturating_sub(position);
+        }
+        if let Some(replay) = self.inner.standbys.replays.lock().await.get(&status.id) {
+            status.replay_error = replay.error.borrow().clone();
+        }
     }
 
     /// Returns once no server runs on the files of a standby.
@@ -137,6 +147,12 @@ impl Engine {
     }
 }
 
+/// Returns the start of the segment in the title of a startup process.
+fn replay_position(log: &LogPosition, title: &str) -> Option<u64> {
+    let mut words = title.strip_prefix("postgres: startup ")?.split([' ', '\0']);
+    words.find_map(|word| wal::parse_segment_name(log, word))
+}
+
 async fn supervise(engine: Engine, id: String, server: StandbyServer, errors: watch::Sender<String>) {
     loop {
         let run = async {
@@ -151,5 +167,23 @@ async fn supervise(engine: Engine, id: String, server: StandbyServer, errors: wa
             errors.send_replace(format!("PostgreSQL does not replay the log: {error}"));
         }
         sleep(RESTART_DELAY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_startup_process_names_the_position() {
+        let log = LogPosition { segment_bytes: 16 << 20, ..LogPosition::default() };
+        for (title, expected) in [
+            ("postgres: startup recovering 000000010000000000000003\0\0", Some(0x300_0000)),
+            ("postgres: startup waiting for 000000010000000100000000 \0", Some(1 << 32)),
+            ("postgres: startup \0", None),
+            ("postgres: archiver last was 000000010000000000000003", None),
+        ] {
+            assert_eq!(replay_position(&log, title), expected, "{title}");
+        }
     }
 }

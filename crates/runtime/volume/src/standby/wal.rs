@@ -20,6 +20,15 @@ pub fn segment_name(log: &LogPosition, lsn: u64) -> String {
     format!("{:08X}{:08X}{:08X}", log.timeline, lsn >> 32, (lsn & u64::from(u32::MAX)) / log.segment_bytes)
 }
 
+/// Returns the log sequence number at which the segment with a name begins.
+pub fn parse_segment_name(log: &LogPosition, name: &str) -> Option<u64> {
+    if name.len() != NAME_LENGTH {
+        return None;
+    }
+    let number = |range| u64::from_str_radix(name.get(range)?, 16).ok();
+    (number(8..16)? << 32).checked_add(number(16..24)?.checked_mul(log.segment_bytes)?)
+}
+
 /// Returns the log sequence number at which the segment that contains another one begins.
 pub fn segment_start(log: &LogPosition, lsn: u64) -> u64 {
     lsn - lsn % log.segment_bytes
@@ -36,6 +45,13 @@ pub fn segment_bytes(directory: &Path) -> Option<u64> {
         directory.read_dir().ok()?.flatten().filter(|entry| entry.file_name().len() == NAME_LENGTH);
     let mut sizes = segments.filter_map(|entry| Some(entry.metadata().ok()?.len()));
     sizes.find(|bytes| bytes.is_power_of_two() && SEGMENT_BYTES.contains(bytes))
+}
+
+/// Returns the length of the log in `pg_wal`, without the segment that contains its end.
+pub(super) fn bytes_before_last_segment(directory: &Path, log: &LogPosition) -> u64 {
+    let entries = directory.read_dir().into_iter().flatten().flatten();
+    let first = entries.filter_map(|entry| parse_segment_name(log, entry.file_name().to_str()?)).min();
+    first.map_or(0, |first| segment_start(log, log.end).saturating_sub(first))
 }
 
 /// Returns `true` if a part of a log lies in one segment, and leaves no gap after the previous one of the same history.
@@ -97,6 +113,8 @@ mod tests {
         let log = LogPosition { timeline: 2, segment_bytes: 16 << 20, ..LogPosition::default() };
 
         assert_eq!(segment_name(&log, 0x16_B374_D848), "0000000200000016000000B3");
+        assert_eq!(parse_segment_name(&log, "0000000200000016000000B3"), Some(0x16_B300_0000));
+        assert_eq!(parse_segment_name(&log, "00000002.history"), None);
     }
 
     #[test]
@@ -132,5 +150,6 @@ mod tests {
 
         std::fs::rename(path.with_extension("partial"), &path).unwrap();
         assert_eq!(read(9000), Some((8192, 3 * 8192)));
+        assert_eq!(bytes_before_last_segment(directory.path(), &position(9 * PAGE_BYTES)), 8 * PAGE_BYTES);
     }
 }
