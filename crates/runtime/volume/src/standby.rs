@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use self::round::{Record, RoundReader, RoundWriter};
 use crate::disk::{self, DATA, NewVolume, StagingDir};
 use crate::inventory::Priority;
-use crate::{ATTACHED_MANIFEST, Error, Volumes};
+use crate::{ATTACHED_MANIFEST, Error, LowIoPriority, Volumes};
 
 const PREFIX: &str = ".standby-";
 const STATE: &str = "state.json";
@@ -125,6 +125,7 @@ impl Standby {
     /// Writes what it has, so that the primary's node can go on with differences.
     pub fn write_index(&self, out: &mut dyn Write) -> Result<(), Error> {
         drop(self.lock()?);
+        let _priority = LowIoPriority::enter();
         let (State { members, files, .. }, mut out) = (self.state()?, RoundWriter::new(out));
         for (index, Member { name, .. }) in members.iter().enumerate() {
             let server = files.server.clone().filter(|server| server.volume == *name);

@@ -12,6 +12,7 @@ pub const RULE: Rule = Rule {
            a safe wrapper, in `thread-safe`, \
            in the file of `image` that starts writeback, in the file of `daemon` that trims the heap, \
            in the file of `userspace-wireguard` that opens the TUN link, in the file of `drover` that configures NSS, \
+           in the file of `volume` that sets the I/O priority, \
            in the file of `lab` that runs code between fork and exec, and in the file of `simulation` that replaces functions of \
            the C library",
     check,
@@ -25,6 +26,7 @@ const ALLOWED_FILES: &[&str] = &[
     "crates/drover/src/nss.rs",
     "crates/image/image/src/disk.rs",
     "crates/network/userspace-wireguard/src/tun.rs",
+    "crates/runtime/volume/src/io_priority.rs",
 ];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -12,8 +12,8 @@ use archive::mirror::{Pass, Sender, Writers};
 use engine_json::standby::{FilesPosition, LogPosition, RoundRequest, StandbyServer};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
-use volume::Reading;
 use volume::standby::{Member, Record, RoundWriter, exclusion, wal};
+use volume::{LowIoPriority, Reading};
 
 use super::log_receiver::LogReceiver;
 use super::{LastPause, Primary, archive_error, lock};
@@ -247,6 +247,7 @@ fn collect_changes(
 
 impl Source {
     fn send_live(&mut self, settle_time: Duration, out: &mut RoundWriter<'_>) -> Result<(), Error> {
+        let _priority = LowIoPriority::enter();
         let (before, sender) = (self.sender.summary().fingerprint, std::mem::take(&mut self.sender));
         let root = Root::open_volume(self.reading.path()).map_err(archive_error)?;
         let pass = Pass { writers: Writers::Running, settle_time, progress: &|_| Ok(()) };

@@ -17,7 +17,7 @@ use super::{
     write_json,
 };
 use crate::staging_copy::{check_space, space_monitor};
-use crate::{Error, disk};
+use crate::{Error, LowIoPriority, disk};
 
 /// The amount of data between two checks of the free space.
 const CHECKED_BYTES: u64 = 16 << 20;
@@ -52,7 +52,7 @@ impl Standby {
         server: Option<StandbyServer>,
         round: &mut RoundReader<'_>,
     ) -> Result<(), Error> {
-        let staging = self.volumes.disk.staging_dir()?;
+        let (_priority, staging) = (LowIoPriority::enter(), self.volumes.disk.staging_dir()?);
         let new = Standby { path: staging.data(), ..self.clone() };
         for index in 0..members.len() {
             fs::create_dir_all(new.data(index)).map_err(Error::file("create", &new.path))?;
@@ -84,7 +84,7 @@ impl Standby {
     }
 
     fn receive_update(&self, token: &str, round: &mut RoundReader<'_>) -> Result<(), Error> {
-        let staging = self.volumes.disk.staging_dir()?;
+        let (_priority, staging) = (LowIoPriority::enter(), self.volumes.disk.staging_dir()?);
         let (journal, mut count) = (staging.data(), 0);
         let (files, images) = loop {
             let (volume, kind) = match self.next_of_round(round)? {
