@@ -22,6 +22,9 @@ pub struct Node {
     pub spec_based_on: Version,
     /// How tasks leave the node while it is drained. Written by: `control`.
     pub drain_mode: DrainMode,
+    /// The time until which a graceful drain waits for load balancers. Replicas with bound volumes serve until then.
+    /// Written by: `control`.
+    pub drain_delay_end: Option<Timestamp>,
     /// The role granted by the node's certificate. It follows the desired role of the spec, since a manager must
     /// first leave the Raft group. Written by: `control`, when the node is admitted, then `leader`.
     pub role: Role,

@@ -54,6 +54,7 @@ pub(crate) fn node(id: u128) -> Node {
         },
         spec_based_on: Version(0),
         drain_mode: model::DrainMode::Immediate,
+        drain_delay_end: None,
         role: Role::Worker,
         description: None,
         status: NodeStatus {

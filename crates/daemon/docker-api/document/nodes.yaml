@@ -44,6 +44,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: immediate, in: query, schema: {type: boolean}, description: Stop tasks without waiting for jobs and replacements.}
+        - {name: balancer-delay, in: query, schema: {type: string}, description: 'The time, such as `60s`, for which replicas with bound volumes still serve if the cluster has routes or a health port.'}
       responses:
         '200': {description: The availability is `drain`.}
     get:

@@ -154,7 +154,10 @@ fn drain_gracefully(cluster: &mut Cluster, node: model::NodeId) {
             .on_manager(|control| workload::update(control, WEB.into(), |spec| spec.task.force_update += 1));
     }
     cluster.on_manager(|control| async move {
-        control.drain_node(&node.to_string(), DrainMode::Graceful).await.expect("a node can be drained");
+        control
+            .drain_node(&node.to_string(), DrainMode::Graceful, Duration::ZERO)
+            .await
+            .expect("a node can be drained");
     });
 }
 

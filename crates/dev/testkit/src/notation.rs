@@ -3,7 +3,7 @@
 //! Clauses are separated by `|` or line breaks, words by spaces. The first word is the kind of the clause:
 //! ```text
 //! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s format=6
-//! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
+//! node a cpu=4 mem=2gb gpu=2 drain graceful delay=60s down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
 //! net back subnet=10.0.5.0/24 vni=4097 last=10.0.5.9 internal driver=bridge ask=10.9.0.0/24 range=10.9.0.8/29
 //! net open attachable guest=10.0.6.2→a         a standalone container, attached on node a
 //! ingress subnet=10.0.0.0/24 vni=4096
@@ -184,27 +184,7 @@ pub fn node(words: &str) -> Node {
     let mut words = words.split_whitespace();
     let name = words.next().expect("a node has a name");
     let mut description = default_description(name);
-    let mut node = Node {
-        id: NodeId::from_bits(id_bits(name)),
-        meta: old_meta(),
-        spec: NodeSpec {
-            name: String::new(),
-            labels: Labels::new(),
-            role: Role::Worker,
-            availability: Availability::Active,
-        },
-        spec_based_on: Version(0),
-        drain_mode: DrainMode::Immediate,
-        role: Role::Worker,
-        description: None,
-        status: NodeStatus {
-            state: NodeState::Ready,
-            message: String::new(),
-            address: None,
-            restart_deadline: None,
-        },
-        number: None,
-    };
+    let mut node = ready_worker(name);
     let mut blank = false;
     for word in words {
         match split_pair(word) {
@@ -234,6 +214,7 @@ pub fn node(words: &str) -> Node {
             ("route", text) => description.host_networks.push(subnet(text)),
             ("drain", _) => node.spec.availability = Availability::Drain,
             ("graceful", _) => node.drain_mode = DrainMode::Graceful,
+            ("delay", time) => node.drain_delay_end = Some(NOW.plus(seconds(time))),
             ("restarting", _) => node.status.restart_deadline = Some(NOW.plus(seconds("60s"))),
             ("pause", _) => node.spec.availability = Availability::Pause,
             ("down", _) => node.status.state = NodeState::Down,
@@ -251,6 +232,31 @@ pub fn node(words: &str) -> Node {
     node.spec.role = node.role;
     node.description = (!blank).then(|| Box::new(description));
     node
+}
+
+fn ready_worker(name: &str) -> Node {
+    Node {
+        id: NodeId::from_bits(id_bits(name)),
+        meta: old_meta(),
+        spec: NodeSpec {
+            name: String::new(),
+            labels: Labels::new(),
+            role: Role::Worker,
+            availability: Availability::Active,
+        },
+        spec_based_on: Version(0),
+        drain_mode: DrainMode::Immediate,
+        drain_delay_end: None,
+        role: Role::Worker,
+        description: None,
+        status: NodeStatus {
+            state: NodeState::Ready,
+            message: String::new(),
+            address: None,
+            restart_deadline: None,
+        },
+        number: None,
+    }
 }
 
 fn default_description(name: &str) -> NodeDescription {

@@ -115,6 +115,7 @@ pub(crate) fn admitted_node(id: NodeId, role: Role, availability: Availability) 
         spec: NodeSpec { name: String::new(), labels: Default::default(), role, availability },
         spec_based_on: Version(0),
         drain_mode: model::DrainMode::Immediate,
+        drain_delay_end: None,
         role,
         description: None,
         status: NodeStatus {

@@ -74,7 +74,7 @@ impl DryRun {
 
     /// Drains a node, or changes the mode of its drain.
     pub fn drain_node(&mut self, name: &str, mode: DrainMode) -> Result<(), Error> {
-        let changes = node_drain::drain_changes(&self.view, name, mode)?;
+        let changes = node_drain::drain_changes(&self.view, name, mode, None)?;
         self.apply(changes)
     }
 

@@ -1,7 +1,9 @@
 //! The drain of a node before maintenance.
 
+use std::time::Duration;
+
 use consensus::Member;
-use model::{Availability, DrainMode, Node, NodeId, NodeSpec, NodeState};
+use model::{Availability, DrainMode, FormatVersion, Node, NodeId, NodeSpec, NodeState, Timestamp};
 use store::{Change, View};
 
 use crate::{Control, Error, find};
@@ -17,9 +19,10 @@ pub enum Quorum {
 }
 
 impl Control {
-    /// Drains a node, or changes the mode of its drain.
-    pub async fn drain_node(&self, name: &str, drain_mode: DrainMode) -> Result<(), Error> {
-        let decide = |view: &View| drain_changes(view, name, drain_mode);
+    /// Drains a node, or changes the mode of its drain. `delay` is the time for which load balancers still use its host.
+    pub async fn drain_node(&self, name: &str, drain_mode: DrainMode, delay: Duration) -> Result<(), Error> {
+        let delay_end = (!delay.is_zero()).then(|| self.proposer.now().plus(delay));
+        let decide = |view: &View| drain_changes(view, name, drain_mode, delay_end);
         self.proposer.update(decide).await.map(|_| ())
     }
 
@@ -29,10 +32,24 @@ impl Control {
     }
 }
 
-pub(crate) fn drain_changes(view: &View, name: &str, drain_mode: DrainMode) -> Result<Vec<Change>, Error> {
+pub(crate) fn drain_changes(
+    view: &View,
+    name: &str,
+    drain_mode: DrainMode,
+    delay_end: Option<Timestamp>,
+) -> Result<Vec<Change>, Error> {
     let node = find::node(view, name)?;
+    let drain_delay_end = if view.format() < FormatVersion::V7 {
+        None
+    } else if node.spec.availability == Availability::Drain {
+        // A repeated command can only shorten the delay.
+        node.drain_delay_end.min(delay_end)
+    } else {
+        delay_end
+    };
     let spec = NodeSpec { availability: Availability::Drain, ..node.spec.clone() };
-    let next = Node { spec, spec_based_on: node.meta.version, drain_mode, ..Node::clone(node) };
+    let next =
+        Node { spec, spec_based_on: node.meta.version, drain_mode, drain_delay_end, ..Node::clone(node) };
     Ok(vec![Change::Put(next.into())])
 }
 

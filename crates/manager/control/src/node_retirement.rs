@@ -100,7 +100,7 @@ fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -
     retirement.add_images();
     retirement.plan.waiting.extend(unfinished_operations(view, node));
     retirement.plan.warnings.extend(two_managers_warning(view, node));
-    let drain = node_drain::drain_changes(&retirement.view, &node.id.to_string(), options.drain_mode)?;
+    let drain = node_drain::drain_changes(&retirement.view, &node.id.to_string(), options.drain_mode, None)?;
     retirement.apply(drain, now)?;
     Ok(retirement)
 }

@@ -1,7 +1,8 @@
 //! Graceful drains, in three steps:
 //!
 //! 1. Stateless replicas move, each by starting its replacement first. Jobs run to their end.
-//! 2. Replicas that become unavailable stop, once no work in progress [may need them](users_of).
+//! 2. Replicas that become unavailable stop, once no work in progress [may need them](users_of). Those with bound
+//!    volumes also wait for the delay of the drain, since the host cannot be rebooted earlier.
 //! 3. Global services stop.
 //!
 //! Every drain ends once its jobs have, whatever release, update, rollback or second drain runs beside it, and no stateless service
@@ -11,7 +12,7 @@ mod updates;
 
 use std::sync::Arc;
 
-use model::{DrainMode, Mode, Node, RestartCondition, Service, Task, TaskState};
+use model::{DrainMode, Mode, Node, RestartCondition, Service, Task, TaskState, Timestamp};
 use store::View;
 
 use crate::eviction::SCHEDULING_TIMEOUT;
@@ -67,13 +68,26 @@ pub(crate) fn stop_replaced(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
-/// Returns `true` while a replica that would be unavailable stays for its [users](users_of).
+/// Returns `true` while a replica that would be unavailable stays for its [users](users_of), or for the delay.
 pub(crate) fn is_in_use(service_plan: &mut ServicePlan<'_, '_>, replica: &Task) -> bool {
+    if let Some(end) = delay_end(service_plan.view(), replica).filter(|end| service_plan.env.now < *end) {
+        service_plan.wake_at(end);
+        return true;
+    }
     let is_waiting = users_of(service_plan.view(), replica).next().is_some();
     if is_waiting {
         service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
     }
     is_waiting
+}
+
+/// Returns the time until which a replica that cannot leave its node serves during a drain.
+fn delay_end(view: &View, replica: &Task) -> Option<Timestamp> {
+    if replica.volumes.is_empty() || replica.status.state != TaskState::Running || !is_draining(view, replica)
+    {
+        return None;
+    }
+    view.node(replica.node?)?.drain_delay_end
 }
 
 /// Returns the services whose work in progress could fail without a replica of a gracefully drained node, such as a database:

@@ -106,7 +106,9 @@ pub(super) async fn start_and_wait(
     waiting: &mut Vec<String>,
 ) -> Result<bool> {
     let path = format!("/drover/nodes/{node_id}/drain");
-    context.engine.post_empty(Route::new(&path).with_flag("immediate", options.immediate)).await?;
+    let delay = format!("{}ms", options.balancer_delay.as_millis());
+    let start = Route::new(&path).with_flag("immediate", options.immediate).with("balancer-delay", delay);
+    context.engine.post_empty(start).await?;
     match timeout(options.time_limit(), wait(context, &path, options.balancer_delay, waiting)).await {
         Ok(result) => result.context("drain the node").map(|()| true),
         Err(_elapsed) => Ok(false),

@@ -8,7 +8,9 @@ use crate::field::{Field, convert_list, convert_optional, convert_required, to_m
 use crate::{Error, pb};
 
 messages! {
-    Node { id, meta, spec, spec_based_on, drain_mode as is_drain_graceful, role, description, status, number }
+    Node {
+        id, meta, spec, spec_based_on, drain_mode as is_drain_graceful, drain_delay_end, role, description, status, number,
+    }
     NodeSpec { name, labels, role, availability }
     NodeStatus { state, message, address with octets, restart_deadline }
     PortFailure { port, protocol, error, since }

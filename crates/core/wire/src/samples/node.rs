@@ -19,6 +19,7 @@ pub(super) fn node() -> BoxedStrategy<Node> {
             spec,
             spec_based_on,
             drain_mode,
+            drain_delay_end: status.restart_deadline.map(|_| model::Timestamp(1)),
             role,
             description: description.map(Box::new),
             status,

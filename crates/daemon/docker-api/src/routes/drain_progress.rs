@@ -35,9 +35,12 @@ fn reason(view: &View, node: &Node, task: &Task) -> String {
             let user = || {
                 Some(format!("{} may still need it", orchestrator::users_of(view, task).next()?.spec.name))
             };
-            replacement_status(view, task)
-                .or_else(user)
-                .unwrap_or_else(|| "it has not been replaced yet".to_owned())
+            let otherwise = if task.volumes.is_empty() {
+                "it has not been replaced yet"
+            } else {
+                "replicas with data stop last"
+            };
+            replacement_status(view, task).or_else(user).unwrap_or_else(|| otherwise.to_owned())
         }
         (None, DrainMode::Graceful) if task.is_live() => "the one-off task is running".to_owned(),
         (None, _) | (Some(_), DrainMode::Immediate) => "it is stopping".to_owned(),

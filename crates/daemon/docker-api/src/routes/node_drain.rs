@@ -1,5 +1,7 @@
 //! Routes that drain a node before maintenance.
 
+use std::time::Duration;
+
 use control::{Quorum, Retirement, find};
 use engine_json as json;
 use model::{Availability, DrainMode, Node, NodeState};
@@ -9,7 +11,7 @@ use super::route_table::Routes;
 use super::{drain_forecast, drain_progress, dry_run_pool};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
-use crate::respond;
+use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -23,7 +25,14 @@ pub(super) fn mode(query: &Query) -> DrainMode {
 }
 
 async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {
-    app.control()?.drain_node(&id, mode(&query)).await?;
+    let control = app.control()?;
+    let delay = match query.text("balancer-delay") {
+        "" => Duration::ZERO,
+        text => format::duration::parse_unsigned(text)
+            .map_err(|error| ApiError::bad_request(format!("invalid parameter balancer-delay: {error}")))?,
+    };
+    let has_balancers = has_health_check(&control.linearizable_view().await?);
+    control.drain_node(&id, mode(&query), if has_balancers { delay } else { Duration::ZERO }).await?;
     Ok(respond::empty())
 }
 
@@ -50,10 +59,14 @@ async fn progress(app: App, Name(id): Name) -> RouteResult {
     }))
 }
 
+/// Returns `true` if a port of the nodes answers the health checks of load balancers.
+fn has_health_check(view: &View) -> bool {
+    view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().health_port.is_some())
+        || view.services().any(|service| service.spec.endpoint.route_format.is_some())
+}
+
 fn health_check(app: &App, view: &View, node: &Node) -> &'static str {
-    let has_port =
-        view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().health_port.is_some());
-    if !has_port && view.services().all(|service| service.spec.endpoint.route_format.is_none()) {
+    if !has_health_check(view) {
         return "";
     }
     let applied =

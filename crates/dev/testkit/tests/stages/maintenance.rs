@@ -276,6 +276,20 @@ fn graceful_drain_stops_a_replica_with_data_or_without_another_node() {
 }
 
 #[test]
+fn replica_with_a_bound_volume_serves_until_the_end_of_the_delay() {
+    for (drain, expected) in [("graceful delay=60s", true), ("graceful", false), ("delay=60s", false)] {
+        let mut cluster =
+            Cluster::new("node a volume=data:x | node b | bound data a:x=db.1 | db volume=data");
+        let serving = cluster.after("db.1 running");
+
+        let during = cluster.after(&format!("node a volume=data:x drain {drain}, pass 59s"));
+
+        assert_eq!((serving.as_str(), during == serving), ("db→a running/running", expected), "{drain}");
+        assert_ne!(cluster.after("pass 1s"), serving);
+    }
+}
+
+#[test]
 fn graceful_drain_lets_jobs_end_and_stops_global_services_last() {
     let mut cluster = Cluster::new(
         "node a drain graceful | sums job : 0→a running to-complete | logs global : 0→a running",

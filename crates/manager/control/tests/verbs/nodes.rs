@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use control::ErrorKind;
 use model::{Availability, DrainMode, NodeId, Role, TaskState, Version};
 use store::Change;
@@ -30,12 +32,27 @@ async fn draining_a_node_requires_its_latest_version() {
 }
 
 #[tokio::test]
+async fn repeated_drain_can_only_shorten_its_delay() {
+    let cluster = Cluster::new().await;
+    cluster.propose_notation("node w1").await;
+    let mut ends = Vec::new();
+
+    for seconds in [60, 600, 0, 60] {
+        cluster.control.drain_node("w1", DrainMode::Graceful, Duration::from_secs(seconds)).await.unwrap();
+        ends.push(cluster.view().node(id("w1")).unwrap().drain_delay_end);
+    }
+
+    assert!(ends[0].is_some());
+    assert_eq!(ends[1..], [ends[0], None, None]);
+}
+
+#[tokio::test]
 async fn drain_stays_graceful_until_the_availability_changes() {
     let cluster = Cluster::new().await;
     cluster.propose_notation("node w1").await;
     let node = || (**cluster.view().node(id("w1")).unwrap()).clone();
 
-    cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap();
+    cluster.control.drain_node("w1", DrainMode::Graceful, Duration::ZERO).await.unwrap();
 
     assert_eq!(node().spec.availability, Availability::Drain);
     for (availability, expected) in [

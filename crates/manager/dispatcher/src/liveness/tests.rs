@@ -18,6 +18,7 @@ fn view(state: NodeState) -> View {
         spec,
         spec_based_on: Version(0),
         drain_mode: model::DrainMode::Immediate,
+        drain_delay_end: None,
         role: Role::Worker,
         description: None,
         status,
