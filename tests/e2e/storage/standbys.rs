@@ -146,6 +146,9 @@ fn drain_moves_postgres_with_all_rows() {
     running_task(lab, "w2");
     let counts = "SELECT (SELECT count(*) FROM sessions), (SELECT count(*) FROM orders)";
     assert_eq!(eventually("the server answers", || POSTGRES.query(lab, counts)).0, "1000|1000");
+    eventually_prints(&["none: no other node of this architecture"], || {
+        lab.drover("m1", "volume ls --all-nodes")
+    });
 }
 
 #[test]

@@ -158,12 +158,16 @@ async fn list_copies(context: &mut Context, arguments: Ls) -> Result<()> {
         let names: String = copies.iter().map(|copy| format!("{}\n", copy.name)).collect();
         return Ok(context.console.write(&names)?);
     }
-    let has_standbys = copies.iter().any(|copy| copy.standby.is_some());
+    let has_standbys = copies.iter().any(|copy| copy.standby.is_some() || copy.no_standby_reason.is_some());
     let columns = if has_standbys { COPY_COLUMNS } else { &COPY_COLUMNS[..COPY_COLUMNS.len() - 1] };
     // A template may name the standby whether or not a volume has one.
     let is_named = arguments.format.as_ref().is_some_and(|format| format.contains(".Standby"));
     let rows = copies.into_iter().map(|copy| {
-        let standby = copy.standby.as_ref().map(describe_standby).unwrap_or_default();
+        let standby = match (&copy.standby, &copy.no_standby_reason) {
+            (Some(standby), _) => describe_standby(standby),
+            (None, Some(reason)) => format!("none: {reason}"),
+            (None, None) => String::new(),
+        };
         let mut row = copy_row(copy);
         if has_standbys || is_named {
             row["Standby"] = standby.into();
@@ -185,7 +189,7 @@ async fn fetch_copies(context: &mut Context, filters: &Filters) -> Result<Vec<Vo
     Ok(volumes)
 }
 
-/// The last one is shown only if a volume has a standby.
+/// The last one is shown only if standbys are on for a volume.
 const COPY_COLUMNS: &[(&str, &str)] = &[
     ("Name", "VOLUME NAME"),
     ("Node", "NODE"),
@@ -197,7 +201,7 @@ const COPY_COLUMNS: &[(&str, &str)] = &[
 const COPY_EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("NodeID", "NODE ID"), ("Standby", "STANDBY")];
 
 fn copy_row(
-    VolumeCopy { name, id, node, node_id, node_state, status, replicas, standby: _ }: VolumeCopy,
+    VolumeCopy { name, id, node, node_id, node_state, status, replicas, standby: _, no_standby_reason: _ }: VolumeCopy,
 ) -> Value {
     json!({
         "ID": id,

@@ -41,6 +41,10 @@ pub struct VolumeBinding {
     pub is_written: bool,
     /// The latest restores and reverts, oldest first. Written by: `control`, with their cutovers.
     pub restores: Vec<PastRestore>,
+    /// Why it gets no standby although standbys are on for it. Written by: `standby`.
+    pub no_standby_reason: Option<String>,
+    /// Set once it has had a complete standby or a backup, until standbys are turned off for it. Written by: `standby`.
+    pub was_protected: bool,
 }
 
 /// A restore or revert, which has undone the writes between two times.
@@ -87,6 +91,8 @@ impl VolumeBinding {
             adoption: None,
             is_written: false,
             restores: Vec::new(),
+            no_standby_reason: None,
+            was_protected: false,
         }
     }
 

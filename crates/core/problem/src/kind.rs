@@ -103,5 +103,6 @@ kinds! {
     VolumeOperation = "volume-operation",
     VolumeOperationFailed = "volume-operation-failed",
     VolumeUnavailable = "volume-unavailable",
+    VolumeUnprotected = "volume-unprotected",
     WebhookFailing = "webhook-failing",
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, NodeId, STANDBYS_BY_DEFAULT, ServiceSpec, Standby, StandbyId};
+use model::{FormatVersion, NodeId, STANDBYS_BY_DEFAULT, ServiceSpec, Standby, StandbyId, VolumeBinding};
 
 use crate::View;
 
@@ -20,12 +20,26 @@ impl View {
     /// Returns the newest complete standby of the copy that is bound on `source`, among those whose nodes are up. It
     /// may have diverged.
     pub fn usable_standby(&self, volume: &str, source: NodeId) -> Option<&Arc<Standby>> {
-        let bound = self.volume_binding(volume)?.copies.get(&source)?.state.id()?;
+        let up = self.complete_standbys(volume, source).filter(|standby| self.is_node_up(standby.node));
+        up.max_by_key(|standby| standby.completed_at)
+    }
+
+    fn complete_standbys(&self, volume: &str, source: NodeId) -> impl Iterator<Item = &Arc<Standby>> {
+        let bound = self.volume_binding(volume).and_then(|binding| binding.copies.get(&source)?.state.id());
         self.standbys()
-            .filter(|standby| standby.source == source && standby.completed_at.is_some())
-            .filter(|standby| standby.volumes.get(volume).is_some_and(|copy| copy.source_id == bound))
-            .filter(|standby| self.is_node_up(standby.node))
-            .max_by_key(|standby| standby.completed_at)
+            .filter(move |standby| standby.source == source && standby.completed_at.is_some())
+            .filter(move |standby| {
+                standby.volumes.get(volume).is_some_and(|copy| Some(copy.source_id) == bound)
+            })
+    }
+
+    /// Returns `true` if a bound copy of a volume has a complete standby, or a backup in the present target.
+    pub fn has_standby_or_backup(&self, binding: &VolumeBinding) -> bool {
+        binding.copies.keys().any(|node| {
+            let has_backup =
+                self.backup_target().is_some() && self.newest_backup(&binding.name, *node).is_some();
+            has_backup || self.complete_standbys(&binding.name, *node).next().is_some()
+        })
     }
 
     /// Returns `true` if standbys are turned on for the volumes of a service. Its label overrides that of the cluster.
@@ -38,7 +52,7 @@ impl View {
 
 #[cfg(test)]
 mod tests {
-    use model::{Cluster, CopyState, Meta, NodeState, StandbyCopy, Timestamp, VolumeBinding, VolumeId};
+    use model::{Cluster, CopyState, Meta, NodeState, StandbyCopy, Timestamp, VolumeId};
 
     use super::*;
     use crate::samples::{cluster, node, service};

@@ -387,6 +387,7 @@ components:
         Status: {type: string, enum: [bound, pending, lost, unbound, empty, unfinished move, mount options]}
         Replicas: {type: array, items: {type: string}, description: 'The replicas that use the copy, such as `db.1`.'}
         Standby: {$ref: '#/components/schemas/VolumeStandby'}
+        NoStandbyReason: {type: string, description: Why a bound copy has no standby although standbys are on for it.}
 
     VolumeStandby:
       type: object

@@ -12,7 +12,8 @@ use store::{Change, View};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use crate::group::{self, Group, Members};
+use crate::absence::{self, NoStandbyReason};
+use crate::group::{self, Demand, Group, Members};
 use crate::observation::{BACKOFF, Measurement, Observations, Retry, RoundOutcome};
 use crate::schedule::{self, Job};
 use crate::{calls, placement, records};
@@ -62,19 +63,23 @@ struct Controller {
 impl Controller {
     async fn run(mut self) {
         let mut views = self.proposer.views();
+        let (mut demand, mut demand_index) = (Demand::default(), None);
         loop {
             let view = views.borrow_and_update().clone();
-            let groups = group::wanted(&view);
+            if demand_index.replace(view.index()) != Some(view.index()) {
+                demand = Demand::of(&view);
+            }
             let has_removals = self.observed.nodes.values().any(|history| !history.removed.is_empty());
             let has_records = view.standbys().next().is_some() || !self.observed.standbys.is_empty();
-            if groups.is_empty() && !has_records && !has_removals && self.tasks.is_empty() {
+            let has_work = !demand.groups.is_empty() || has_records || has_removals || !self.tasks.is_empty();
+            if !has_work && changes(&view, &demand, &self.observed).is_empty() {
                 self.observed = Observations::default();
                 drop(view);
                 if views.changed().await.is_err() {
                     return;
                 }
             } else {
-                self.pass(view, &groups).await;
+                self.pass(view, &demand).await;
             }
             sleep(INTERVAL).await;
             while let Some(ended) = self.tasks.try_join_next_with_id() {
@@ -92,7 +97,8 @@ impl Controller {
         self.start.0.plus(self.start.1.elapsed())
     }
 
-    async fn pass(&mut self, view: View, groups: &[Group]) {
+    async fn pass(&mut self, view: View, demand: &Demand) {
+        let groups = &demand.groups;
         self.observed.update(&view, groups, self.now());
         let followers = schedule::followers(&view, groups, &self.observed);
         self.running.retain(|job, handle| {
@@ -112,8 +118,8 @@ impl Controller {
                 self.running.insert(job, handle);
             }
         }
-        if !records::changes(&view, groups, &self.observed).is_empty() {
-            self.store(|view| records::changes(view, &group::wanted(view), &self.observed)).await;
+        if !changes(&view, demand, &self.observed).is_empty() {
+            self.store(|view| changes(view, &Demand::of(view), &self.observed)).await;
         }
     }
 
@@ -141,7 +147,8 @@ impl Controller {
                 let history = self.observed.groups.get_mut(members)?;
                 // No node is called, so a node that joins need not wait for the backoff.
                 if candidates.is_empty() {
-                    history.placement.due_at = now.plus(BACKOFF.min);
+                    (history.placement.due_at, history.placement_failure) =
+                        (now.plus(BACKOFF.min), Some(NoStandbyReason::NoNode));
                     return None;
                 }
                 let (members, size) = (members.clone(), history.size?);
@@ -174,6 +181,7 @@ impl Controller {
             Report::Placement(members, node) => {
                 let Some(history) = self.observed.groups.get_mut(&members) else { return };
                 history.placement.back_off(BACKOFF, now);
+                history.placement_failure = node.is_none().then_some(NoStandbyReason::NoRoom);
                 if let Some(node) = node {
                     self.create(&members, node).await;
                 }
@@ -212,6 +220,12 @@ impl Controller {
             tracing::debug!(%error, "cannot update the records of standbys yet");
         }
     }
+}
+
+fn changes(view: &View, demand: &Demand, observed: &Observations) -> Vec<Change> {
+    let mut changes = records::changes(view, &demand.groups, observed);
+    changes.extend(absence::changes(view, demand, observed));
+    changes
 }
 
 fn new_standby(group: Group, node: NodeId) -> Standby {

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use model::{BoundCopy, NodeId, NodeState, Standby, TaskTemplate, TaskTemplateId, VolumeId};
 use store::{BackupGroup, View};
 
+use crate::absence::NoStandbyReason;
+
 /// The ids of bound copies, by the names of their volumes.
 pub(crate) type Members = BTreeMap<String, VolumeId>;
 
@@ -34,23 +36,46 @@ impl Group {
     }
 }
 
-/// Returns the groups that want a standby, whatever their size.
-pub(crate) fn wanted(view: &View) -> Vec<Group> {
-    if !view.services().any(|service| view.wants_standby(&service.spec)) {
-        return Vec::new();
-    }
-    BackupGroup::all(view).iter().filter_map(|group| eligible(view, group)).collect()
+/// The volumes for which standbys are turned on.
+#[derive(Debug, Default)]
+pub(crate) struct Demand {
+    /// The groups that can have a standby, whatever their size.
+    pub groups: Vec<Group>,
+    /// The other volumes, by name.
+    pub refused: BTreeMap<String, NoStandbyReason>,
 }
 
-fn eligible(view: &View, group: &BackupGroup) -> Option<Group> {
-    let members: Members = group.copies.iter().map(|copy| (copy.name.clone(), copy.id)).collect();
-    if !members.keys().all(|name| is_single_local_volume(view, name, group.node)) {
-        return None;
+impl Demand {
+    pub(crate) fn of(view: &View) -> Self {
+        let mut demand = Self::default();
+        if !view.services().any(|service| view.wants_standby(&service.spec)) {
+            return demand;
+        }
+        for backup_group in BackupGroup::all(view) {
+            let Some((group, mount_reason)) = wanting_group(view, &backup_group) else { continue };
+            let of_copies = group.members.keys().find_map(|name| copy_reason(view, name, group.source));
+            let has_other_node = view.nodes().any(|node| node.id != group.source);
+            match of_copies.or(mount_reason).or((!has_other_node).then_some(NoStandbyReason::NoNode)) {
+                Some(reason) => demand.refused.extend(group.members.into_keys().map(|name| (name, reason))),
+                None => demand.groups.push(group),
+            }
+        }
+        demand
     }
+}
+
+/// Returns the groups that want a standby and can have one, whatever their size.
+pub(crate) fn wanted(view: &View) -> Vec<Group> {
+    Demand::of(view).groups
+}
+
+/// Returns a group if standbys are on for all of its replicas, with what their mounts have against one.
+fn wanting_group(view: &View, group: &BackupGroup) -> Option<(Group, Option<NoStandbyReason>)> {
+    let members: Members = group.copies.iter().map(|copy| (copy.name.clone(), copy.id)).collect();
     let slots: BTreeSet<(&String, u32)> = (group.copies.iter().flat_map(|copy| &copy.replicas))
         .flat_map(|(service, slots)| slots.iter().map(move |slot| (service, *slot)))
         .collect();
-    let mut replicas = Vec::new();
+    let (mut replicas, mut reason) = (Vec::new(), None);
     for (service, slot) in slots {
         let Some(service) = view.service_by_name(service) else { continue };
         let id = TaskTemplateId { service: service.id, version: service.spec_version };
@@ -60,23 +85,29 @@ fn eligible(view: &View, group: &BackupGroup) -> Option<Group> {
         if !names.iter().any(|name| members.contains_key(name)) {
             continue;
         }
-        let is_per_slot = names != scheduler::binding_names(view, &service.spec, template, slot + 1);
-        let mut others = names.iter().filter(|name| !members.contains_key(*name));
-        if is_per_slot
-            || !view.wants_standby(&service.spec)
-            || others.any(|name| has_data(view, name, group.node))
-        {
+        if !view.wants_standby(&service.spec) {
             return None;
+        }
+        if names != scheduler::binding_names(view, &service.spec, template, slot + 1) {
+            reason = Some(NoStandbyReason::PerSlot);
+        } else if names.iter().any(|name| !members.contains_key(name) && has_data(view, name, group.node)) {
+            reason = Some(NoStandbyReason::OtherData);
         }
         replicas.push((template.clone(), slot));
     }
-    (!replicas.is_empty()).then_some(Group { source: group.node, members, replicas })
+    (!replicas.is_empty()).then_some((Group { source: group.node, members, replicas }, reason))
 }
 
-fn is_single_local_volume(view: &View, name: &str, node: NodeId) -> bool {
-    !model::is_host_directory(name)
-        && view.volume_binding(name).is_some_and(|binding| !binding.is_spread())
-        && view.node(node).and_then(|node| node.volume(name)).is_none_or(|volume| volume.is_local())
+fn copy_reason(view: &View, name: &str, node: NodeId) -> Option<NoStandbyReason> {
+    if model::is_host_directory(name) {
+        Some(NoStandbyReason::HostDirectory)
+    } else if view.volume_binding(name)?.is_spread() {
+        Some(NoStandbyReason::Spread)
+    } else if view.node(node)?.volume(name)?.is_local() {
+        None
+    } else {
+        Some(NoStandbyReason::MountOptions)
+    }
 }
 
 /// Returns `true` for a bound host directory, and for a bound volume that is no longer being created.

@@ -11,6 +11,7 @@ use model::{NodeId, NodeState, Standby, StandbyFailure, StandbyId, Timestamp};
 use store::View;
 use timing::Backoff;
 
+use crate::absence::NoStandbyReason;
 use crate::group::{Group, Members};
 
 const LOG_INTERVAL: Duration = Duration::from_secs(2);
@@ -70,6 +71,8 @@ pub(crate) struct GroupHistory {
     pub size: Option<Measurement>,
     pub measurement: Retry,
     pub placement: Retry,
+    /// Why the last placement has found no node.
+    pub placement_failure: Option<NoStandbyReason>,
 }
 
 impl GroupHistory {

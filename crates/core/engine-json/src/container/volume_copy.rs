@@ -25,6 +25,9 @@ pub struct VolumeCopy {
     /// The standby of a bound copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby: Option<VolumeStandby>,
+    /// Why a bound copy has no standby although standbys are on for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_standby_reason: Option<String>,
 }
 
 /// The standby of a volume.

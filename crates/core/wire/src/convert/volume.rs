@@ -71,6 +71,8 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             adoption,
             is_written,
             restores,
+            no_standby_reason,
+            was_protected,
         } = binding;
         let obsolete = obsolete
             .iter()
@@ -88,6 +90,8 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             adoption: adoption.clone().map(Into::into),
             is_written: *is_written,
             restores: to_messages(restores),
+            no_standby_reason: no_standby_reason.clone(),
+            was_protected: *was_protected,
         }
     }
 }
@@ -109,6 +113,8 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             adoption,
             is_written,
             restores,
+            no_standby_reason,
+            was_protected,
         } = binding;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -123,6 +129,8 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             adoption: adoption.map(Into::into),
             is_written,
             restores: convert_list(restores, "restores")?,
+            no_standby_reason,
+            was_protected,
         })
     }
 }

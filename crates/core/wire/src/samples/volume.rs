@@ -64,6 +64,8 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
                 saved_at: model::Timestamp(1),
                 former_copy: "data.copy-1".into(),
             })),
+            no_standby_reason: last_task.map(|_| "no room".into()),
+            was_protected: last_task.is_some(),
             obsolete,
             displaced,
             cutover,

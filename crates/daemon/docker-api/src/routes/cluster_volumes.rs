@@ -39,7 +39,13 @@ async fn add_standbys(app: &App, view: &View, copies: &mut [VolumeCopy]) {
         standbys.iter().flatten().filter(|it| it.completed_at.is_some()).map(|it| it.node).collect();
     let lists = app.nodes.standbys_of(&nodes).await;
     for (copy, standby) in copies.iter_mut().zip(standbys) {
-        let Some(standby) = standby else { continue };
+        let Some(standby) = standby else {
+            if copy.status == VolumeCopyStatus::Bound.as_str() {
+                copy.no_standby_reason =
+                    view.volume_binding(&copy.name).and_then(|it| it.no_standby_reason.clone());
+            }
+            continue;
+        };
         let (id, list) =
             (standby.id.to_string(), lists.get(&standby.node).and_then(|list| list.as_ref().ok()));
         let status = list.and_then(|list| list.iter().find(|status| status.id == id));
@@ -93,6 +99,7 @@ fn removed_copy_json(control::PlacedCopy { name, node, bound }: control::PlacedC
         status: VolumeCopyStatus::Lost.as_str().to_owned(),
         replicas: bound.replica_names().collect(),
         standby: None,
+        no_standby_reason: None,
     }
 }
 
@@ -106,5 +113,6 @@ fn copy_json(safety::VolumeCopy { name, id, node, status, replicas }: safety::Vo
         status: status.as_str().to_owned(),
         replicas: replicas.iter().map(ToString::to_string).collect(),
         standby: None,
+        no_standby_reason: None,
     }
 }

@@ -11,7 +11,7 @@ import { usedByColumn } from "./cells.js";
 /**
  * @typedef {import("../core/app.js").App} App
  * @typedef {{ Node: string, State: string, AgeSeconds?: number, ReceivedBytes?: number }} Standby
- * @typedef {{ Name: string, ID: string, Node: string, NodeID: string, NodeState: string, Status: string, Replicas: string[], Standby?: Standby }} Copy
+ * @typedef {{ Name: string, ID: string, Node: string, NodeID: string, NodeState: string, Status: string, Replicas: string[], Standby?: Standby, NoStandbyReason?: string }} Copy
  * @typedef {[meaning: import("../components/page.js").Meaning, explanation: string]} Description
  */
 
@@ -78,7 +78,7 @@ function volumeTable(app, rows) {
     const { text, meaning, explanation } = status(copy);
     return [tag(text, meaning), element("span", { class: "muted hide-small" }, ` ${explanation}`)];
   };
-  const standbyColumn = { title: "Standby", value: (/** @type {Copy} */ { Standby }) => Standby && standbyText(Standby) };
+  const standby = (/** @type {Copy} */ { Standby, NoStandbyReason }) => (Standby ? standbyText(Standby) : NoStandbyReason && `none: ${NoStandbyReason}`);
   return table(app, {
     label: "Volumes",
     rows,
@@ -88,7 +88,7 @@ function volumeTable(app, rows) {
       { title: "Node", value: ({ Node }) => Node, cell: nodeLink },
       { title: "Status", value: (copy) => status(copy).text, cell: statusCell },
       { ...usedByColumn(({ Replicas }) => Replicas, (replica) => replicaLink(app.state, replica)), title: "Replicas" },
-      ...rows.some(({ Standby }) => Standby) ? [standbyColumn] : [],
+      ...rows.some(standby) ? [{ title: "Standby", value: standby }] : [],
     ],
     empty: emptyState("No node has a named volume.", "drover service create --name cache --mount source=data,target=/data redis"),
     sort: "Name",

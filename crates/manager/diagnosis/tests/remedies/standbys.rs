@@ -44,6 +44,27 @@ fn standby_is_stale_if_it_cannot_follow_a_running_primary() {
 }
 
 #[test]
+fn volume_is_unprotected_once_it_has_lost_its_standby_and_gets_no_other() {
+    for (was_protected, reason, copy, expected) in [
+        (true, Some("it is too large"), "a:x", false),
+        // The standby is that of the copy before a move.
+        (true, Some("it is too large"), "b:y", true),
+        (true, None, "b:y", false),
+        (false, Some("it is too large"), "b:y", false),
+    ] {
+        let mut view = parse(&format!("node a | node b | bound data {copy}=db.1"));
+        let binding = model::VolumeBinding::clone(view.volume_binding("data").unwrap());
+        let no_standby_reason = reason.map(str::to_owned);
+        put(&mut view, model::VolumeBinding { was_protected, no_standby_reason, ..binding });
+        put(&mut view, standby());
+
+        let problem = find(&view, Kind::VolumeUnprotected);
+
+        assert_eq!(problem.is_some_and(|it| it.cause.ends_with("because it is too large")), expected);
+    }
+}
+
+#[test]
 fn takeover_is_the_command_if_the_copy_is_out_of_reach_and_its_standby_is_usable() {
     for (nodes, completed_at, expected) in [
         ("node a down volume=data:x | node b", Some(NOW), true),
