@@ -51,8 +51,8 @@ fn find_a_node(browser: &Browser) {
 
 fn drain_and_activate(browser: &Browser) {
     browser.click("Drain");
-    assert!(!shows(browser, ".preview", "web: ").contains("on w1"));
-    shows(browser, "dialog .command", "drover node update --availability drain w1");
+    shows(browser, ".preview", "service web moves");
+    shows(browser, "dialog .command", "drover node drain w1");
     browser.audit("drain");
     browser.click("Drain");
     shows(browser, ".title", "drain");

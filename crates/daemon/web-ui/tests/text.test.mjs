@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import test from "node:test";
 
 import { firstSlot, niceMaximum } from "../assets/charts/chart.js";
-import { drainEffects, serviceEffects } from "../assets/components/forecast.js";
+import { drainEffects, removalEffects, serviceEffects } from "../assets/components/forecast.js";
 import { bytes, decimalBytes, duration, image, number } from "../assets/core/format.js";
 import { CurrentUsage, quantile } from "../assets/core/usage.js";
 
@@ -38,7 +38,14 @@ test("the effects of a change start with its warnings", () => {
   const db = { Name: "db", Nodes: {}, Waiting: { "no node": 1 }, Warnings: ["service db would have no running replica"] };
   const web = { Name: "web", Nodes: { m1: 2, w2: 1 }, Waiting: {} };
 
-  assert.deepEqual(drainEffects([db, web]), ["Warning: service db would have no running replica", "web: 2 tasks on m1, 1 task on w2"]);
-  assert.deepEqual(drainEffects([]), ["No task runs on this node."]);
+  assert.deepEqual(removalEffects([db, web]), ["Warning: service db would have no running replica", "web: 2 tasks on m1, 1 task on w2"]);
+  assert.deepEqual(removalEffects([]), ["No task runs on this node."]);
+  const Moves = [{ Volume: "data", OtherVolumes: ["uploads"], Node: "w2" }];
+  assert.deepEqual(drainEffects({ Warnings: ["cache stops"], Changes: ["web moves"], Moves }), [
+    "Warning: cache stops",
+    "volume data, uploads moves to w2, which has its standby",
+    "web moves",
+  ]);
+  assert.deepEqual(drainEffects({ Warnings: [], Changes: [] }), ["Nothing becomes unavailable."]);
   assert.deepEqual(serviceEffects(db), ["Warning: service db would have no running replica", "1 task would wait: no node"]);
 });

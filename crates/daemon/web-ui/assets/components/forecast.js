@@ -33,11 +33,22 @@ export function serviceEffects(result) {
 }
 
 /**
- * Returns the effects of draining a node. The manager lists the services that become unavailable first.
+ * Returns the effects of removing a node. The manager lists the services that become unavailable first.
  *
  * @param {DryRunResult[]} results
  */
-export function drainEffects(results) {
+export function removalEffects(results) {
   if (results.length === 0) return ["No task runs on this node."];
   return results.flatMap((result) => (result.Warnings?.length ? warnings(result) : [`${result.Name}: ${placement(result).join(", ")}`]));
+}
+
+/**
+ * Returns the effects of draining a node, and of a reboot after that.
+ *
+ * @param {{ Warnings: string[], Changes: string[], Moves?: { Volume: string, OtherVolumes: string[], Node: string }[] }} forecast
+ */
+export function drainEffects({ Warnings, Changes, Moves = [] }) {
+  const moves = Moves.map(({ Volume, OtherVolumes, Node }) => `volume ${[Volume, ...OtherVolumes].join(", ")} moves to ${Node}, which has its standby`);
+  const effects = [...Warnings.map((warning) => `Warning: ${warning}`), ...moves, ...Changes];
+  return effects.length > 0 ? effects : ["Nothing becomes unavailable."];
 }

@@ -1,7 +1,7 @@
 // Changes of nodes, each with a forecast.
 
 import { openChangeDialog } from "../components/dialog.js";
-import { drainEffects } from "../components/forecast.js";
+import { drainEffects, removalEffects } from "../components/forecast.js";
 import { actionButton } from "../components/page.js";
 import { request } from "../core/api.js";
 import { commandLine } from "../core/command.js";
@@ -14,11 +14,12 @@ import { openLabelDialog } from "./label_dialog.js";
  * @typedef {import("../core/state.js").ClusterNode} ClusterNode
  */
 
-/** Those without a fixed effect get a forecast. */
+/** The default of `node drain`. */
+const BALANCER_DELAY = "60s";
+
 const AVAILABILITIES = [
   { value: "active", verb: "Activate", effect: "The node would accept tasks." },
   { value: "pause", verb: "Pause", effect: "The node would keep its tasks, and accept no new ones." },
-  { value: "drain", verb: "Drain" },
 ];
 
 /**
@@ -31,6 +32,7 @@ export function nodeActions(app, node) {
   return [
     actionButton(app, "Change labels", () => openLabelDialog(app, node)),
     ...others.map((availability) => actionButton(app, availability.verb, () => openAvailabilityDialog(app, node, availability))),
+    node.Availability !== "drain" && actionButton(app, "Drain", () => openDrainDialog(app, node)),
     node.Role === "worker" && actionButton(app, "Remove", () => openRemoveDialog(app, node), { class: "danger" }),
   ];
 }
@@ -44,12 +46,33 @@ function openAvailabilityDialog(app, node, { value, verb, effect }) {
   openChangeDialog(app, {
     title: `${verb} ${node.Name}`,
     confirm: verb,
-    isDangerous: !effect,
-    preview: async () => (effect ? [effect] : drainEffects(await request("POST", "/drover/forecast", { Availability: { [node.ID]: value } }))),
+    preview: async () => [effect],
     command: () => commandLine("node", "update", "--availability", value, app.state.nodeReference(node)),
     apply: async () => {
       const { Version, Spec } = await request("GET", `/nodes/${node.ID}`);
       await request("POST", `/nodes/${node.ID}/update?version=${Version.Index}`, { ...Spec, Availability: value });
+    },
+  });
+}
+
+/**
+ * @param {App} app
+ * @param {ClusterNode} node
+ */
+function openDrainDialog(app, node) {
+  const path = `/drover/nodes/${node.ID}/drain`;
+  openChangeDialog(app, {
+    title: `Drain ${node.Name}`,
+    confirm: "Drain",
+    isDangerous: true,
+    preview: async () => drainEffects(await request("GET", `${path}/forecast`)),
+    command: () => commandLine("node", "drain", app.state.nodeReference(node)),
+    apply: async () => {
+      const { Moves = [] } = await request("GET", `${path}/forecast`);
+      for (const { Volume, NodeID } of Moves) {
+        await request("POST", `/drover/volumes/${encodeURIComponent(Volume)}/move?node=${NodeID}&from=${node.ID}`);
+      }
+      await request("POST", `${path}?balancer-delay=${BALANCER_DELAY}`);
     },
   });
 }
@@ -73,7 +96,7 @@ function openRemoveDialog(app, node) {
     preview: async () => {
       if (!app.state.problemList) throw new Error("this manager cannot forecast a removal: upgrade it, or use the command line");
       const results = await request("POST", "/drover/forecast", { RemovedNodes: [node.ID] });
-      return [...drainEffects(results), "The host could only return as a new node."];
+      return [...removalEffects(results), "The host could only return as a new node."];
     },
     command: () => commandLine("node", "rm", ...(isForced ? ["--force"] : []), app.state.nodeReference(node)),
     apply: async () => {
