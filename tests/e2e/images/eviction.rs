@@ -24,16 +24,10 @@ fn deployments_on_a_small_disk_succeed_and_the_last_can_be_rolled_back() {
     // In the short series, the images alone are larger than the free space.
     let (deployments, free_mb, size_mb) = if is_full_size() { (100, 2000, 30) } else { (10, 180, 20) };
     let lab = Lab::start("eviction", 1, 0);
-    let data = lab.host_dir("m1").join("data").display().to_string();
-    lab.run_lab("kill", &["--daemon", "m1"]).success();
     // One build of the short series takes more than the 15 % that are free by default.
     let config = if is_full_size() { "{}" } else { r#"{"image-gc-high-threshold": 50}"# };
     fs::write(lab.host_dir("m1").join("daemon.json"), config).unwrap();
-    // The mount exists only in the namespace of the host.
-    let mount =
-        format!("cp -a {data} {data}.copy && mount -t tmpfs data {data} && cp -a {data}.copy/. {data}");
-    lab.sh("m1", &mount).success();
-    lab.run_lab("start", &["m1"]).success();
+    let data = lab.move_data_root_to_tmpfs("m1");
     eventually("the manager leads", || lab.leader("m1"));
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let size = format!("$(($(df -m --output=used {data} | tail -1) + {free_mb}))m");

@@ -1,19 +1,13 @@
 //! Standbys of real databases. The primary is on `w1`, and its standby on `w2`.
-//!
-//! `FAULT_SEED` selects the kills and their times.
+
+mod faults;
 
 use std::collections::BTreeSet;
-use std::thread;
-use std::time::Duration;
 
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use serde_json::Value;
 
-use crate::storage::postgres_faults::variable;
 use crate::support::{
     Client, CommandOutput, Lab, S3Target, Service, eventually, eventually_prints, eventually_within,
-    repetitions,
 };
 
 /// The first round includes the image, and the primary's node spaces out the rounds that pause its writers.
@@ -164,30 +158,24 @@ fn mariadb_survives_the_loss_of_its_server() {
 }
 
 #[test]
-fn two_hundred_kills_leave_a_standby_with_the_right_sums() {
-    let lab = &start_lab("standby-kills", 3);
-    let mut rng = StdRng::seed_from_u64(variable("FAULT_SEED", 1));
-    POSTGRES.start_bank(lab, "");
-    let primary = running_task(lab, "w1");
+fn other_user_and_data_directory_need_no_setting() {
+    let lab = &start_lab("standby-layout", 1);
+    let client =
+        &["psql", "--username=shop", "--dbname=postgres", "--no-align", "--tuples-only", "--command"];
+    let database = Database { client, ..POSTGRES };
+    database.start(lab, "--env POSTGRES_USER=shop --env PGDATA=/var/lib/postgresql/data/18/docker", &[]);
+    database.wait_until_current(lab);
+    database.query(lab, "CREATE TABLE orders AS SELECT generate_series(1, 1000) id").unwrap();
+    database.wait_until_current(lab);
 
-    for kill in 1..=repetitions(200) {
-        let (leader, _) = eventually("a manager leads", || lab.leader("m1"));
-        let host = ["w1", "w2", leader.as_str()][rng.random_range(0..3_usize)];
-        let delay = Duration::from_millis(rng.random_range(0..4000));
-        println!("kill {kill}: {host} after {delay:.1?}");
-        thread::sleep(delay);
-        restart_daemon(lab, host);
-        // Otherwise the backoff after failures would leave few rounds to interrupt.
-        if kill.is_multiple_of(5) {
-            POSTGRES.wait_until_current(lab);
-        }
-    }
-    assert_eq!(running_task(lab, "w1"), primary);
-    let count = POSTGRES.replicated_transactions(lab);
     cut_power(lab);
     take_over(lab);
 
-    assert_right_sums(lab, count);
+    running_task(lab, "w2");
+    assert_eq!(
+        eventually("the server answers", || database.query(lab, "SELECT count(*) FROM orders")).0,
+        "1000"
+    );
 }
 
 #[test]

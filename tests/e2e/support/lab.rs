@@ -210,6 +210,18 @@ impl Lab {
         }
     }
 
+    /// Restarts a daemon on a file system whose size a remount can change, and returns the path of that. The mount exists
+    /// only in the namespace of the host.
+    pub fn move_data_root_to_tmpfs(&self, host: &str) -> String {
+        let data = self.host_dir(host).join("data").display().to_string();
+        self.run_lab("kill", &["--daemon", host]).success();
+        let mount =
+            format!("cp -a {data} {data}.copy && mount -t tmpfs data {data} && cp -a {data}.copy/. {data}");
+        self.sh(host, &mount).success();
+        self.run_lab("start", &[host]).success();
+        data
+    }
+
     /// Returns the names of all hosts.
     pub fn hosts(&self) -> Vec<&str> {
         self.addresses.keys().map(String::as_str).collect()

@@ -85,7 +85,7 @@ fn restart_locked(lab: &Lab, host: &str) {
 #[test]
 fn failures_of_disks_and_backups_are_named_and_remedied() {
     let lab = start_lab("problems-disks", 1, 1);
-    let data = move_data_root_to_tmpfs(&lab, "w1");
+    let data = lab.move_data_root_to_tmpfs("w1");
     create_database(&lab, "w1", "--constraint node.hostname==w1");
     crate::storage::backup_schedule::restart(&lab, &lab.host_dir("m1").join("backups"), "2s");
     let table = Table::open(&lab);
@@ -175,17 +175,4 @@ fn start_of_backup_problem(lab: &Lab, host: &str) -> i64 {
 
 fn write_passphrase(lab: &Lab) {
     fs::write(lab.host_dir("m1").join("passphrase"), "correct horse battery staple").unwrap();
-}
-
-/// Returns the path. The mount exists only in the namespace of the host.
-fn move_data_root_to_tmpfs(lab: &Lab, host: &str) -> String {
-    let data = lab.host_dir(host).join("data").display().to_string();
-    lab.run_lab("kill", &["--daemon", host]).success();
-    lab.sh(
-        host,
-        &format!("cp -a {data} {data}.copy && mount -t tmpfs data {data} && cp -a {data}.copy/. {data}"),
-    )
-    .success();
-    lab.run_lab("start", &[host]).success();
-    data
 }
