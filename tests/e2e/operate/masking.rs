@@ -14,6 +14,8 @@ const MARKER: &str = "HIDDEN";
 const ENCODED_MARKER: &str = "SElEREVO";
 /// Makes streams end, and asks for all details.
 const QUERY: &str = "since=1&until=0s&stream=false&one-shot=true&stdout=1&all=1&verbose=1&insertDefaults=1";
+/// All requests together can exceed the time limit of one command.
+const REQUESTS_PER_COMMAND: usize = 500;
 
 #[test]
 fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
@@ -44,15 +46,10 @@ fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
             format!("https://{address}:2376"),
         ),
     ] {
-        let urls: String = targets.iter().map(|target| format!("url = \"{server}{target}\"\n")).collect();
-        fs::write(dir.join("urls"), urls).unwrap();
-        let (urls, output) = (dir.join("urls").display().to_string(), dir.join("responses"));
-        let curl = format!(
-            "curl -sS --noproxy '*' --max-time 60 {options} --write-out '\\n%{{url}} %{{http_code}}\\n'"
-        );
-        lab.sh("m1", &format!("{curl} --config {urls} > {}", output.display())).success();
+        let urls = Vec::from_iter(targets.iter().map(|target| format!("url = \"{server}{target}\"\n")));
+        let responses: String =
+            urls.chunks(REQUESTS_PER_COMMAND).map(|urls| fetch(&lab, &options, urls)).collect();
 
-        let responses = String::from_utf8_lossy(&fs::read(output).unwrap()).into_owned();
         assert_eq!(find_leak(&responses), None);
         assert!(responses.contains("PASSWORD=***") && responses.contains("container_label_"));
         assert_eq!(find_server_error(&responses, &server), None, "a response could not be masked");
@@ -71,6 +68,16 @@ fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
             "{path} has the marker"
         );
     }
+}
+
+/// Returns the responses to the lines of a configuration file of curl, each followed by its URL and status.
+fn fetch(lab: &Lab, options: &str, urls: &[String]) -> String {
+    let [config, output] = ["urls", "responses"].map(|name| lab.host_dir("m1").join(name));
+    fs::write(&config, urls.concat()).unwrap();
+    let curl =
+        format!("curl -sS --noproxy '*' --max-time 60 {options} --write-out '\\n%{{url}} %{{http_code}}\\n'");
+    lab.sh("m1", &format!("{curl} --config {} > {}", config.display(), output.display())).success();
+    String::from_utf8_lossy(&fs::read(output).unwrap()).into_owned()
 }
 
 /// Creates objects of each kind with each name, and with the marker in each confidential field.
