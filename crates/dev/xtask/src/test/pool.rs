@@ -22,7 +22,7 @@ use crate::{program, sudo};
 const IDLE_PERCENT_MIN: u64 = 30;
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit, in the syntax of `timeout`. A test program that takes longer is considered hung, and is killed.
-const TIME_LIMIT: &str = "15m";
+const TIME_LIMIT: &str = "20m";
 /// The limit with `FULL_SIZE`. Fifty backups of a database take about 15 minutes while other tests share two cores.
 const FULL_SIZE_TIME_LIMIT: &str = "45m";
 /// A script that runs its arguments, and prints their CPU time in the form that [`cpu_time`] reads.

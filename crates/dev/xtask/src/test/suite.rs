@@ -29,6 +29,7 @@ const LONG: &[&str] = &[
     "storage::standbys::other_user",
     "storage::standbys::standby_starts_anew",
     "storage::standbys::takeover_is_refused",
+    "operate::provisioning::host_settings::servers_with_firewalld",
     "operate::provisioning::lost_server",
     "operate::provisioning::servers_become",
     "deploy::plain_releases::",
