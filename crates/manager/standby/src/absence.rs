@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use model::VolumeBinding;
 use store::{Change, View};
 
-use crate::group::{Demand, Group, has_cutover};
+use crate::group::{Eligibility, Group, has_cutover};
 use crate::observation::Observations;
 
 /// The reason for which a volume gets no standby.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoStandbyReason {
     HostDirectory,
+    ExcludedFromBackups,
     MountOptions,
     Spread,
     PerSlot,
@@ -25,6 +26,7 @@ impl NoStandbyReason {
     fn as_str(self) -> &'static str {
         match self {
             Self::HostDirectory => "it is a host directory",
+            Self::ExcludedFromBackups => "it is excluded from backups",
             Self::MountOptions => "it has mount options",
             Self::Spread => "it has copies on several nodes",
             Self::PerSlot => "its replicas have volumes per slot",
@@ -37,12 +39,15 @@ impl NoStandbyReason {
 }
 
 /// Returns the bindings whose reason or protection has changed.
-pub(crate) fn changes(view: &View, demand: &Demand, observed: &Observations) -> Vec<Change> {
-    let groups: BTreeMap<&String, &Group> =
-        demand.groups.iter().flat_map(|group| group.members.keys().map(move |name| (name, group))).collect();
+pub(crate) fn changes(view: &View, eligibility: &Eligibility, observed: &Observations) -> Vec<Change> {
+    let groups: BTreeMap<&String, &Group> = eligibility
+        .groups
+        .iter()
+        .flat_map(|group| group.members.keys().map(move |name| (name, group)))
+        .collect();
     let mut changes = Vec::new();
     for binding in view.volume_bindings().filter(|binding| !has_cutover(view, &binding.name)) {
-        let (refusal, group) = (demand.refused.get(&binding.name), groups.get(&binding.name));
+        let (refusal, group) = (eligibility.refused.get(&binding.name), groups.get(&binding.name));
         let reason = match group {
             Some(group) => reason_of(view, group, observed, binding.no_standby_reason.as_deref()),
             None => refusal.map(|reason| reason.as_str()),
@@ -85,10 +90,10 @@ mod tests {
 
     /// Applies the changes, after which there are no more, and returns the binding of `data`.
     fn settle(view: &mut View, observed: &Observations) -> VolumeBinding {
-        for change in changes(view, &Demand::of(view), observed) {
+        for change in changes(view, &Eligibility::of(view), observed) {
             view.apply_unchecked(&change);
         }
-        assert_eq!(changes(view, &Demand::of(view), observed).len(), 0);
+        assert_eq!(changes(view, &Eligibility::of(view), observed).len(), 0);
         VolumeBinding::clone(view.volume_binding("data").unwrap())
     }
 
@@ -97,6 +102,11 @@ mod tests {
         for (text, expected) in [
             ("node b | DB | bound data a:x=db.1", None),
             ("DB | bound data a:x=db.1", Some(NoStandbyReason::NoNode)),
+            (
+                "node b | DB drover.backup.enabled=false | bound data a:x=db.1",
+                Some(NoStandbyReason::ExcludedFromBackups),
+            ),
+            ("node b | DB | bound data a=db.1", None),
             ("db volume=data | bound data a:x=db.1", None),
             ("node b | DB | bound data a:x=db.1 b:y=db.2", Some(NoStandbyReason::Spread)),
             ("node b | DB volume=log-{{.Task.Slot}} | bound data a:x=db.1", Some(NoStandbyReason::PerSlot)),

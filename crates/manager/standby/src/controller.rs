@@ -13,7 +13,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use crate::absence::{self, NoStandbyReason};
-use crate::group::{self, Demand, Group, Members};
+use crate::group::{self, Eligibility, Group, Members};
 use crate::observation::{BACKOFF, Measurement, Observations, Retry, RoundOutcome};
 use crate::schedule::{self, Job};
 use crate::{calls, placement, records};
@@ -63,23 +63,24 @@ struct Controller {
 impl Controller {
     async fn run(mut self) {
         let mut views = self.proposer.views();
-        let (mut demand, mut demand_index) = (Demand::default(), None);
+        let (mut eligibility, mut eligibility_index) = (Eligibility::default(), None);
         loop {
             let view = views.borrow_and_update().clone();
-            if demand_index.replace(view.index()) != Some(view.index()) {
-                demand = Demand::of(&view);
+            if eligibility_index.replace(view.index()) != Some(view.index()) {
+                eligibility = Eligibility::of(&view);
             }
             let has_removals = self.observed.nodes.values().any(|history| !history.removed.is_empty());
             let has_records = view.standbys().next().is_some() || !self.observed.standbys.is_empty();
-            let has_work = !demand.groups.is_empty() || has_records || has_removals || !self.tasks.is_empty();
-            if !has_work && changes(&view, &demand, &self.observed).is_empty() {
+            let has_work =
+                !eligibility.groups.is_empty() || has_records || has_removals || !self.tasks.is_empty();
+            if !has_work && changes(&view, &eligibility, &self.observed).is_empty() {
                 self.observed = Observations::default();
                 drop(view);
                 if views.changed().await.is_err() {
                     return;
                 }
             } else {
-                self.pass(view, &demand).await;
+                self.pass(view, &eligibility).await;
             }
             sleep(INTERVAL).await;
             while let Some(ended) = self.tasks.try_join_next_with_id() {
@@ -97,8 +98,8 @@ impl Controller {
         self.start.0.plus(self.start.1.elapsed())
     }
 
-    async fn pass(&mut self, view: View, demand: &Demand) {
-        let groups = &demand.groups;
+    async fn pass(&mut self, view: View, eligibility: &Eligibility) {
+        let groups = &eligibility.groups;
         self.observed.update(&view, groups, self.now());
         let followers = schedule::followers(&view, groups, &self.observed);
         self.running.retain(|job, handle| {
@@ -118,8 +119,8 @@ impl Controller {
                 self.running.insert(job, handle);
             }
         }
-        if !changes(&view, demand, &self.observed).is_empty() {
-            self.store(|view| changes(view, &Demand::of(view), &self.observed)).await;
+        if !changes(&view, eligibility, &self.observed).is_empty() {
+            self.store(|view| changes(view, &Eligibility::of(view), &self.observed)).await;
         }
     }
 
@@ -222,9 +223,9 @@ impl Controller {
     }
 }
 
-fn changes(view: &View, demand: &Demand, observed: &Observations) -> Vec<Change> {
-    let mut changes = records::changes(view, &demand.groups, observed);
-    changes.extend(absence::changes(view, demand, observed));
+fn changes(view: &View, eligibility: &Eligibility, observed: &Observations) -> Vec<Change> {
+    let mut changes = records::changes(view, &eligibility.groups, observed);
+    changes.extend(absence::changes(view, eligibility, observed));
     changes
 }
 

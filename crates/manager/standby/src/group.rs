@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{BoundCopy, NodeId, NodeState, Standby, TaskTemplate, TaskTemplateId, VolumeId};
+use model::{BoundCopy, NodeId, NodeState, Standby, TaskTemplate, TaskTemplateId, VolumeBinding, VolumeId};
 use store::{BackupGroup, View};
 
 use crate::absence::NoStandbyReason;
@@ -38,35 +38,52 @@ impl Group {
 
 /// The volumes for which standbys are turned on.
 #[derive(Debug, Default)]
-pub(crate) struct Demand {
+pub(crate) struct Eligibility {
     /// The groups that can have a standby, whatever their size.
     pub groups: Vec<Group>,
     /// The other volumes, by name.
     pub refused: BTreeMap<String, NoStandbyReason>,
 }
 
-impl Demand {
+impl Eligibility {
     pub(crate) fn of(view: &View) -> Self {
-        let mut demand = Self::default();
+        let mut eligibility = Self::default();
         if !view.services().any(|service| view.wants_standby(&service.spec)) {
-            return demand;
+            return eligibility;
         }
-        for backup_group in BackupGroup::all(view) {
-            let Some((group, mount_reason)) = wanting_group(view, &backup_group) else { continue };
+        let backup_groups = BackupGroup::all(view);
+        let copies = backup_groups.iter().flat_map(|group| &group.copies);
+        let saved: BTreeSet<&String> = copies.map(|copy| &copy.name).collect();
+        for binding in view.volume_bindings().filter(|binding| !saved.contains(&binding.name)) {
+            if !has_data_that_wants_standby(view, binding) {
+                continue;
+            }
+            let is_directory = model::is_host_directory(&binding.name);
+            let reason = if is_directory {
+                NoStandbyReason::HostDirectory
+            } else {
+                NoStandbyReason::ExcludedFromBackups
+            };
+            eligibility.refused.insert(binding.name.clone(), reason);
+        }
+        for backup_group in &backup_groups {
+            let Some((group, mount_reason)) = wanting_group(view, backup_group) else { continue };
             let of_copies = group.members.keys().find_map(|name| copy_reason(view, name, group.source));
             let has_other_node = view.nodes().any(|node| node.id != group.source);
             match of_copies.or(mount_reason).or((!has_other_node).then_some(NoStandbyReason::NoNode)) {
-                Some(reason) => demand.refused.extend(group.members.into_keys().map(|name| (name, reason))),
-                None => demand.groups.push(group),
+                Some(reason) => {
+                    eligibility.refused.extend(group.members.into_keys().map(|name| (name, reason)))
+                }
+                None => eligibility.groups.push(group),
             }
         }
-        demand
+        eligibility
     }
 }
 
 /// Returns the groups that want a standby and can have one, whatever their size.
 pub(crate) fn wanted(view: &View) -> Vec<Group> {
-    Demand::of(view).groups
+    Eligibility::of(view).groups
 }
 
 /// Returns a group if standbys are on for all of its replicas, with what their mounts have against one.
@@ -96,6 +113,15 @@ fn wanting_group(view: &View, group: &BackupGroup) -> Option<(Group, Option<NoSt
         replicas.push((template.clone(), slot));
     }
     (!replicas.is_empty()).then_some((Group { source: group.node, members, replicas }, reason))
+}
+
+fn has_data_that_wants_standby(view: &View, binding: &VolumeBinding) -> bool {
+    binding.copies.iter().any(|(node, copy)| {
+        let mut services = copy.replicas.keys().filter_map(|name| view.service_by_name(name));
+        view.node(*node).is_some()
+            && has_data(view, &binding.name, *node)
+            && services.any(|service| view.wants_standby(&service.spec))
+    })
 }
 
 fn copy_reason(view: &View, name: &str, node: NodeId) -> Option<NoStandbyReason> {
